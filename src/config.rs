@@ -130,6 +130,9 @@ pub struct Config {
     pub files: files::Config,
     /// The settings of scheduled backups.
     pub backup: Backup,
+    /// The settings for offloading data to S3.
+    #[serde(skip_serializing_if = "files::offload::Config::is_default")]
+    pub offload: files::offload::Config,
     /// The settings for upgrades.
     #[serde(skip_serializing_if = "Upgrade::is_default")]
     pub upgrade: Upgrade,
@@ -241,6 +244,7 @@ impl Default for Config {
             disk: Disk::default(),
             files: files::Config::default(),
             backup: Backup::default(),
+            offload: files::offload::Config::default(),
             upgrade: Upgrade::default(),
             members: Vec::new(),
         }
@@ -414,6 +418,7 @@ impl Config {
             silent_s == 0 || silent_s >= 120,
             "boot.silent_after_s: must be at least 120, or 0 to disable the timeout"
         );
+        self.offload.check()?;
         self.backup.check()
     }
 

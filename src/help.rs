@@ -30,7 +30,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ),
     ("Machines", &["machine", "network", "boot", "asset"]),
     ("DNS and services", &["dns", "service", "wait"]),
-    ("Data", &["kv", "file", "object"]),
+    ("Data", &["kv", "file", "object", "offload"]),
     ("Manifests", &["plan", "apply", "export"]),
     ("History", &["event", "why", "diff", "revert"]),
     (

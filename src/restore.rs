@@ -67,6 +67,9 @@ pub struct Arguments {
     /// Skip files whose contents are missing from the directory next to the backup
     #[arg(long, conflicts_with = "without_files")]
     allow_missing_files: bool,
+    /// Leave offloaded data in the S3 bucket instead of copying it to this server's disk
+    #[arg(long)]
+    from_bucket: bool,
 }
 
 /// The result of a restore, as machine-readable output.
@@ -89,6 +92,8 @@ struct Done {
     files: usize,
     /// How many file contents `--allow-missing-files` skipped.
     files_missing: usize,
+    /// How many file contents the cluster reads from the offload bucket.
+    files_in_bucket: usize,
     /// The address at which other servers reach this one.
     peer_address: String,
     /// Whether the cluster still has the CA of the backup, if it requires access.
@@ -129,10 +134,10 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let mut keys = RestoredKeys::new()?;
     let mut contents = files::Counts::default();
     let mut prepare = |view: &dyn View| -> Result<Vec<Command>> {
-        let commands = keys.restore(view, global, arguments, &header, &options.data_dir)?;
-        if !arguments.without_files {
-            contents = files::restore(view, &options, header.cluster_id, arguments.allow_missing_files)?;
-        }
+        let mut commands = keys.restore(view, global, arguments, &header, &options.data_dir)?;
+        let (counts, recalls) = files::restore(view, arguments, &options.data_dir, header.cluster_id)?;
+        contents = counts;
+        commands.extend(recalls);
         // Last, so that a wrong key or a missing file leaves the configuration unchanged.
         target.write_configuration()?;
         Ok(commands)
@@ -268,6 +273,13 @@ fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> 
             "the cluster has a new CA because {reason}. Clients that trust the old CA cannot connect until they get the new one"
         ));
     }
+    if done.files_in_bucket > 0 {
+        warnings.push(format!(
+            "offloaded files that were left in the bucket, and not checked: {}. The cluster copies them to its own \
+             directory there; do not delete the old directory until `onward offload status` no longer mentions it",
+            done.files_in_bucket
+        ));
+    }
     if done.files_missing > 0 {
         warnings.push(format!(
             "file contents missing from the backup: {}. Upload those files again",
@@ -360,6 +372,7 @@ fn done(options: &Restore, restored: &Restored, keys: RestoredKeys, contents: &f
         apps_stopped: restored.apps_stopped,
         files: contents.restored,
         files_missing: contents.missing,
+        files_in_bucket: contents.in_bucket,
         peer_address: options.peer_address.clone(),
         ca_kept: keys.requires_access.then_some(keys.ca_kept),
         authority: keys.requires_access.then(|| keys.keys.fingerprint()),

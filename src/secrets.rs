@@ -18,18 +18,16 @@ pub fn named(config: &Config) -> BTreeSet<String> {
 
 /// Each setting that names a secret, with that name.
 pub fn by_setting(config: &Config) -> impl Iterator<Item = (&'static str, &String)> {
-    let of_store = config
-        .backup
-        .s3
-        .as_ref()
-        .and_then(|s3| s3.credentials_secret.as_ref());
+    let [of_backup, of_offload] =
+        [&config.backup.s3, &config.offload.s3].map(|s3| s3.as_ref()?.credentials_secret.as_ref());
     [
         ("acme.binding_secret", config.acme.binding_secret.as_ref()),
         ("apps.registries_secret", config.apps.registries_secret.as_ref()),
-        ("backup.s3.credentials_secret", of_store),
+        ("backup.s3.credentials_secret", of_backup),
         ("bmc.accounts_secret", Some(&config.bmc.accounts_secret)),
         ("git.credentials_secret", config.git.credentials_secret.as_ref()),
         ("netbox.token_secret", config.netbox.token_secret.as_ref()),
+        ("offload.s3.credentials_secret", of_offload),
         ("sso.credentials_secret", config.sso.credentials_secret.as_ref()),
     ]
     .into_iter()

@@ -45,6 +45,7 @@ mod netboot;
 mod networks;
 mod objects;
 mod observability;
+mod offload;
 mod old_copy;
 mod overload;
 mod package;

@@ -18,8 +18,8 @@ fn python() -> String {
     String::from_utf8(python.stdout).expect("UTF-8").trim().to_owned()
 }
 
-/// Runs a program of `tests/zeo`, which fails on whatever it finds.
-pub fn run(program: &str, server: &str, arguments: &[&str]) {
+/// Runs a program of `tests/zeo`, which fails on whatever it finds, and returns its output.
+pub fn run(program: &str, server: &str, arguments: &[&str]) -> String {
     let run = Command::new(python())
         .arg(Path::new("tests/zeo").join(program))
         .args(arguments)
@@ -31,6 +31,7 @@ pub fn run(program: &str, server: &str, arguments: &[&str]) {
     let told = String::from_utf8_lossy(&run.stdout);
     let errors = String::from_utf8_lossy(&run.stderr);
     assert!(run.status.success(), "{program}: {told}\n{errors}");
+    told.into_owned()
 }
 
 /// The tests that ZODB and ZEO bring, but for those that `expected.toml` names.

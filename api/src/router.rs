@@ -104,6 +104,7 @@ pub(crate) fn routes() -> Routes {
         cluster::backups::routes,
         cluster::members::routes,
         cluster::standby::routes,
+        files::offload::routes,
         cluster::status::routes,
         cluster::upgrades::routes,
         document::routes,

@@ -123,6 +123,9 @@ commands! {
             "object history 1",
         ])]
         Object(objects::Command) => objects::run,
+        /// Show the files and ZODB data that are offloaded to S3
+        #[command(subcommand, after_help = examples!["offload status", "settings explain offload"])]
+        Offload(files::offload::Command) => files::offload::run,
         /// Create, configure, start, stop and inspect apps
         #[command(subcommand, visible_alias = "apps", after_help = examples!["app list", "app get hello"])]
         App(app::Command) => app::run,

@@ -1,8 +1,9 @@
-//! Files of any size, whose bytes lie beside the log on every member.
+//! Files of any size, whose content is stored on every member or in the offload bucket.
 
 use crate::{BoxFuture, Metric};
 use bytes::Bytes;
 use onward_statemachine::files::Digest;
+use onward_statemachine::objects::{RecordData, SegmentRange};
 use onward_statemachine::{NodeId, Revision};
 use std::path::{Path, PathBuf};
 
@@ -36,6 +37,9 @@ pub enum FilesError {
     /// The content is on this node, but not on enough others. A retry does not resend what they have.
     #[error("the file was stored on only {have} of {voters} members ({} required): {why}", voters / 2 + 1)]
     NoMajority { have: usize, voters: usize, why: String },
+    /// The content is in the offload bucket, which cannot be read.
+    #[error("cannot read offloaded data: {0}")]
+    Bucket(String),
     /// A disk or network error.
     #[error("{0}")]
     Io(String),
@@ -83,12 +87,39 @@ pub trait FileStore: Files {
     /// The bytes of content from an offset on; from another member while it is not here.
     fn read(&self, digest: Digest, from: u64) -> BoxFuture<'_, Result<Box<dyn FilePieces>, FilesError>>;
 
+    /// The data of a ZODB record, verified against its digest.
+    fn read_record(&self, range: SegmentRange) -> BoxFuture<'_, Result<Vec<u8>, FilesError>>;
+
+    fn offload_status(&self) -> OffloadStatus;
+
     fn metrics(&self) -> Vec<Metric>;
 
     /// How far the replication of content to this node has come.
     fn replicated(&self) -> Replicated {
         Replicated::default()
     }
+}
+
+impl dyn FileStore {
+    /// The bytes of a ZODB record, wherever they are stored.
+    pub async fn resolve(&self, data: RecordData) -> Result<Vec<u8>, FilesError> {
+        match data {
+            RecordData::Inline(bytes) => Ok(bytes),
+            RecordData::InSegment(range) => self.read_record(range).await,
+        }
+    }
+}
+
+/// One server's access to the offload bucket.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct OffloadStatus {
+    /// The URL of the cluster's directory in the bucket, if a bucket is configured.
+    pub location: Option<String>,
+    pub recall: bool,
+    /// Why the last check of the bucket failed.
+    pub error: Option<String>,
+    pub cache_bytes: u64,
+    pub cache_bytes_max: u64,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -39,7 +39,7 @@ pub use commands::{
 };
 pub use controllers::{Controllers, Hardware, Sensor};
 pub use error::CallError;
-pub use files::{FilePieces, FileStore, Files, FilesError, Replicated, Upload, UploadHeader};
+pub use files::{FilePieces, FileStore, Files, FilesError, OffloadStatus, Replicated, Upload, UploadHeader};
 pub use inventory::{InventorySource, SyncChange, SyncPlan};
 pub use kubernetes::{
     ImagePublisher, KubernetesClusters, KubernetesLogin, KubernetesRule, ServiceAccount, VerifiedLogin,

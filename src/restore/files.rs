@@ -1,53 +1,74 @@
 //! The content of files, which is stored in a directory beside a backup.
 
+use super::Arguments;
 use anyhow::{Context, Result, ensure};
 use onward_appliers_files::import;
-use onward_raft::Restore;
-use onward_statemachine::View;
 use onward_statemachine::backup::files_folder;
-use onward_statemachine::files;
+use onward_statemachine::files::bucket::{self, State, Step};
+use onward_statemachine::{Command, View, every, files};
+use std::path::Path;
 use uuid::Uuid;
 
-/// How many rows are read at a time.
+/// How many rows are read at a time, and how many commands go into one entry.
 const PAGE: usize = 1000;
 
-/// How many file contents a restore copied, and how many it skipped.
+/// How many file contents a restore copied, skipped, and left in the bucket.
 #[derive(Default)]
 pub(super) struct Counts {
     pub restored: usize,
     pub missing: usize,
+    pub in_bucket: usize,
 }
 
-/// Copies the content that the restored state refers to into the new data directory. `cluster` is the id in the backup.
+/// Copies the content that the restored state refers to into the new data directory. `cluster` is the ID in the backup.
+/// Also returns the commands that make the new cluster independent of the bucket for the copied content.
 pub(super) fn restore(
     view: &dyn View,
-    options: &Restore,
+    arguments: &Arguments,
+    data_dir: &Path,
     cluster: Uuid,
-    allow_missing: bool,
-) -> Result<Counts> {
-    let folder = options.file.with_file_name(files_folder(cluster));
+) -> Result<(Counts, Vec<Command>)> {
+    let directory = arguments.file.with_file_name(files_folder(cluster));
     let mut counts = Counts::default();
-    let mut after = None;
-    loop {
-        let page = files::contents(view, after.as_ref(), PAGE)?;
-        for (digest, _) in &page.items {
-            let file = folder.join(digest.to_string());
-            if file.exists() {
-                import(&options.data_dir, &file, *digest).with_context(|| file.display().to_string())?;
-                counts.restored += 1;
-            } else {
-                ensure!(
-                    allow_missing,
-                    "the backup needs {}, which is missing. Copy the backup's files directory next to the \
-                     backup, or restore with `--allow-missing-files` or `--without-files`",
-                    file.display()
-                );
-                counts.missing += 1;
-            }
+    let mut commands = Vec::new();
+    for row in every(|after| files::contents(view, after, PAGE)) {
+        let (digest, _) = row?;
+        let steps: &[Step] = match bucket::get(view, &digest)?.map(|object| object.state) {
+            Some(State::Stored) => &[Step::Recall, Step::Forget],
+            Some(State::Recalling) => &[Step::Forget],
+            _ => &[],
+        };
+        if !steps.is_empty() && (arguments.from_bucket || arguments.without_files) {
+            counts.in_bucket += 1;
+            continue;
         }
-        after = page.next;
-        if after.is_none() {
-            return Ok(counts);
+        if arguments.without_files {
+            continue;
+        }
+        let file = directory.join(digest.to_string());
+        if file.exists() {
+            import(data_dir, &file, digest).with_context(|| file.display().to_string())?;
+            commands.extend(
+                steps
+                    .iter()
+                    .map(|&step| Command::Files(files::Command::Bucket { digest, step })),
+            );
+            counts.restored += 1;
+        } else {
+            ensure!(
+                arguments.allow_missing_files,
+                "the backup needs {}, which is missing. Copy the backup's files directory next to the \
+                 backup, or restore with `--allow-missing-files` or `--without-files`{}",
+                file.display(),
+                if steps.is_empty() {
+                    ""
+                } else {
+                    ". To read offloaded files from the bucket, add `--from-bucket`"
+                }
+            );
+            counts.missing += 1;
         }
     }
+    let batches = commands.chunks(PAGE).map(|chunk| Command::Batch(chunk.to_vec()));
+    Ok((counts, batches.collect()))
 }

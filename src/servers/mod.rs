@@ -134,7 +134,8 @@ impl Bound {
         let site = node.context.reader.read(site);
         node.open_ports(&mut self.listeners, &site.values)?;
         let files_config = Live::new(own.files.clone());
-        let files = node.start_files(&files_config)?;
+        let file_store = node.start_files(&files_config)?;
+        let files: Arc<dyn FileStore> = file_store.clone();
         let queries = dns::Queries::new(&own.dns, node.context.for_clients())?;
         onward_access::use_ring();
         let controllers = Arc::new(power::Controllers::new(own.bmc.clone(), context()));
@@ -212,6 +213,7 @@ impl Bound {
             dns: queries.clone(),
             zeo: self.zeo_config,
             files: files_config,
+            file_store: file_store.clone(),
             api_names,
             ca_domains: https.ca_domains(),
             controllers: controllers.clone(),
@@ -240,7 +242,9 @@ impl Bound {
             |retention_s, context| applier::drive(Compaction { retention_s }, context),
         );
         let etcd = node.start_etcd(etcd, self.https.clone());
-        node.drive(Packs::default());
+        node.drive(files::offload::Offloader::new(file_store.clone()));
+        node.drive(files::offload::LocalCopies::new(file_store));
+        node.drive(Packs::new(files.clone()));
         node.drive(LostTransactions);
         let drain = Drain::default();
         for task in apps.start(ingress, drain.clone(), node.stop.clone()) {
@@ -432,10 +436,11 @@ impl Node {
         );
     }
 
-    fn start_files(&self, files: &Live<files::Config>) -> anyhow::Result<Arc<dyn FileStore>> {
+    fn start_files(&self, files: &Live<files::Config>) -> anyhow::Result<Arc<files::Content>> {
         let data_dir = &self.layers.own.data_dir;
         let (store, replication) = files::open(files, data_dir, &self.context, self.members.clone())
             .with_context(|| format!("cannot open the file store in {}", data_dir.display()))?;
+        store.configure_offload(&self.layers.own.offload)?;
         self.drive(replication);
         Ok(store)
     }

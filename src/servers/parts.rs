@@ -20,6 +20,7 @@ pub struct Parts {
     pub dns: Queries,
     pub zeo: Live<zeo::Config>,
     pub files: Live<files::Config>,
+    pub file_store: Arc<files::Content>,
     pub api_names: Live<Vec<String>>,
     pub ca_domains: Live<Vec<String>>,
     pub controllers: Arc<Controllers>,
@@ -41,6 +42,12 @@ impl Parts {
         {
             failures.push(error);
             config.backup.clone_from(&before.backup);
+        }
+        if config.offload != before.offload
+            && let Err(error) = self.file_store.configure_offload(&config.offload)
+        {
+            failures.push(error);
+            config.offload.clone_from(&before.offload);
         }
         failures.extend(
             self.deployments

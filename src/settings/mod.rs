@@ -19,11 +19,13 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 
 /// Where a file has the first setting, those of the site that begin as the second do not count: they exclude each other.
-const RIVALS: [(&str, &str); 5] = [
+const RIVALS: [(&str, &str); 7] = [
     ("backup.directory", "backup.s3."),
     ("backup.s3.endpoint", "backup.directory"),
     ("backup.s3.credentials_file", "backup.s3.credentials_secret"),
     ("backup.s3.credentials_secret", "backup.s3.credentials_file"),
+    ("offload.s3.credentials_file", "offload.s3.credentials_secret"),
+    ("offload.s3.credentials_secret", "offload.s3.credentials_file"),
     ("git.credentials_file", "git.credentials_secret"),
 ];
 

@@ -17,11 +17,19 @@ pub fn check(site: &Values) -> Result<(), String> {
     checked.map_err(|error| format!("{error:#}"))
 }
 
-fn check_paths(Config { backup, boot, .. }: &Config) -> Result<()> {
-    let credentials = backup.s3.as_ref().and_then(|s3| s3.credentials_file.as_ref());
+fn check_paths(
+    Config {
+        backup,
+        boot,
+        offload,
+        ..
+    }: &Config,
+) -> Result<()> {
+    let [of_backup, of_offload] = [&backup.s3, &offload.s3].map(|s3| s3.as_ref()?.credentials_file.as_ref());
     for (setting, path) in [
         ("backup.directory", backup.directory.as_ref()),
-        ("backup.s3.credentials_file", credentials),
+        ("backup.s3.credentials_file", of_backup),
+        ("offload.s3.credentials_file", of_offload),
     ] {
         ensure!(
             path.is_none_or(|path| path.is_absolute()),

@@ -291,3 +291,14 @@ pub const UPGRADE_STEPS: u8 = 0x85;
 pub const STANDBY: u8 = 0x86;
 /// Forced activations of a standby site, by revision.
 pub const FORKS: u8 = 0x87;
+
+/// The objects in the offload bucket, by digest.
+pub const BUCKET_OBJECTS: u8 = 0x88;
+/// Where offloaded object data is, by (storage, data).
+pub const OBJECT_EXTENTS: u8 = 0x89;
+/// The segments of offloaded object data, by (storage, number).
+pub const OBJECT_SEGMENTS: u8 = 0x8a;
+/// How far each storage has been offloaded.
+pub const OBJECT_OFFLOAD_PROGRESS: u8 = 0x8b;
+/// The total size of all object data that was ever offloaded, one row.
+pub const OBJECT_BYTES_OFFLOADED: u8 = 0x8c;

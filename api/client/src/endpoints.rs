@@ -190,6 +190,7 @@ declare! {
     ZONE_CHANGE = POST "/v1/zones/{zone}/records";
     ZONE_PLAN = POST "/v1/zones/{zone}/records/plan";
 
+    OFFLOAD_GET = GET "/v1/offload";
     FILE_LIST = GET "/v1/files";
     FILE_GET = GET "/v1/files/{*name}";
     CLUSTER_BACKUP_FILE = GET "/v1/cluster/backup/files/{digest}";

@@ -3,6 +3,7 @@
 use crate::convert::ConvertFrom;
 use crate::wire::Invalid;
 use crate::wire::files::{Event, File, Remove};
+use onward_statemachine::files::bucket::State;
 use onward_statemachine::{Revision, files};
 
 impl ConvertFrom<(String, files::File)> for File {
@@ -44,6 +45,21 @@ impl ConvertFrom<files::Event> for Event {
                 size,
             },
             files::Event::Released { holder } => Event::Released { holder },
+            files::Event::BucketChanged { digest, object } => Event::BucketChanged {
+                digest: digest.to_string(),
+                state: object.map(|object| state_name(object.state).to_owned()),
+            },
         }
+    }
+}
+
+fn state_name(state: State) -> &'static str {
+    match state {
+        State::Uploading => "uploading",
+        State::Stored => "stored",
+        State::Recalling => "recalling",
+        State::Released => "released",
+        State::Deleting => "deleting",
+        State::Deleted => "deleted",
     }
 }

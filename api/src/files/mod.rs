@@ -2,6 +2,7 @@
 
 mod convert;
 pub(crate) mod get;
+pub(crate) mod offload;
 pub(crate) mod put;
 mod routes;
 
@@ -37,6 +38,8 @@ codes!(files::Refusal {
     QuotaExceeded => 413 "file_quota_exceeded",
     /// An object references too many files.
     TooMany => 409 "file_too_many",
+    /// The state of an offloaded file has changed.
+    BucketState => 409 "file_bucket_state",
 });
 
 pub(crate) fn store(app: &App) -> Result<Arc<dyn FileStore>, Problem> {
@@ -47,7 +50,7 @@ pub(crate) fn store(app: &App) -> Result<Arc<dyn FileStore>, Problem> {
 impl From<FilesError> for Problem {
     fn from(error: FilesError) -> Self {
         let code = match error {
-            FilesError::NotFound { .. } => FILE_UNAVAILABLE,
+            FilesError::NotFound { .. } | FilesError::Bucket(_) => FILE_UNAVAILABLE,
             FilesError::NoRoom { .. } => DISK_NEARLY_FULL,
             FilesError::DigestDiffers { .. } => UPLOAD_DIGEST,
             FilesError::SizeDiffers { .. } => UPLOAD_SIZE,
@@ -66,7 +69,7 @@ impl AffectedObjects for Happening {
                 found.insert(Subject::File(File(name.clone())));
             }
             // Held content has no name of its own: callers who may read the settings see these events.
-            Happening::Held { .. } | Happening::Released { .. } => {}
+            Happening::Held { .. } | Happening::Released { .. } | Happening::BucketChanged { .. } => {}
         }
     }
 }

@@ -264,6 +264,11 @@ impl ConvertFrom<objects::Event> for Event {
                 tid: tid.to_string(),
                 digest: blob.digest.to_string(),
             },
+            objects::Event::SegmentAdded { storage, segment } => Event::SegmentAdded {
+                storage: storage.0,
+                digest: segment.digest.to_string(),
+                records: segment.records.len() as u64,
+            },
         }
     }
 }

@@ -70,6 +70,8 @@ codes!(objects::Refusal {
     FirstStays => 409 "objects_first_stays",
     /// The blob is still in use.
     BlobUsed => 409 "objects_blob_used",
+    /// Another segment was added to the storage first.
+    SegmentNumber => 409 "objects_segment_number",
 });
 
 impl AffectedObjects for objects::Event {

@@ -14,7 +14,7 @@ use crate::wire::objects::{
     Allocate, Allocated, Commit, Committed, Entry, Head, History, Object, Transaction, TransactionDetail,
 };
 use http::{HeaderMap, HeaderValue};
-use onward_statemachine::objects::{self, Load, Oid, ParseIdError, Storage, Tid};
+use onward_statemachine::objects::{self, Load, Oid, ParseIdError, RecordData, Storage, Tid};
 use onward_statemachine::{Command as AnyCommand, Order, Reply};
 use std::borrow::Cow;
 
@@ -122,7 +122,7 @@ impl CursorKey for Oid {
 /// The result of a lookup, before it becomes an answer.
 enum ObjectLookup {
     No(String),
-    Yes(Tid, Option<Tid>, Vec<u8>),
+    Yes(Tid, Option<Tid>, RecordData),
 }
 
 async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, headers: HeaderMap) -> Answer {
@@ -139,7 +139,7 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         .read(which.fresh, |view| {
             if let Some(serial) = serial {
                 return Ok(match objects::load_serial(view, FIRST, oid, serial)? {
-                    Some(bytes) => ObjectLookup::Yes(serial, None, bytes),
+                    Some(data) => ObjectLookup::Yes(serial, None, data),
                     None => ObjectLookup::No(format!("object {oid} not found in transaction {serial}")),
                 });
             }
@@ -148,7 +148,7 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
                 None => objects::load_at(view, FIRST, oid, at.unwrap_or(Tid::MAX))?,
             };
             Ok(match load {
-                Load::Found { serial, next, bytes } => ObjectLookup::Yes(serial, next, bytes),
+                Load::Found { serial, next, data } => ObjectLookup::Yes(serial, next, data),
                 Load::Unknown => ObjectLookup::No(format!("object {oid} has never existed")),
                 Load::NotYet => ObjectLookup::No(format!(
                     "object {oid} did not exist yet at the requested point in the storage's history"
@@ -161,7 +161,10 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         .await?;
     let (revision, age_ms) = (seen.revision, seen.age_ms);
     let (serial, next, bytes) = match seen.value {
-        ObjectLookup::Yes(serial, next, bytes) => (serial, next, bytes),
+        ObjectLookup::Yes(serial, next, RecordData::Inline(bytes)) => (serial, next, bytes),
+        ObjectLookup::Yes(serial, next, RecordData::InSegment(range)) => {
+            (serial, next, crate::files::store(&app)?.read_record(range).await?)
+        }
         ObjectLookup::No(why) => return Err(NOT_FOUND.because(why).at(revision)),
     };
     if wants_bytes(&headers) {

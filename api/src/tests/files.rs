@@ -3,8 +3,11 @@
 use super::Site;
 use bytes::Bytes;
 use http_body_util::BodyExt;
-use onward_node::{BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, Upload, UploadHeader};
+use onward_node::{
+    BoxFuture, FilePieces, FileStore, Files, FilesError, Metric, OffloadStatus, Upload, UploadHeader,
+};
 use onward_statemachine::files::Digest;
+use onward_statemachine::objects::SegmentRange;
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use std::collections::BTreeMap;
@@ -63,6 +66,12 @@ impl FileStore for Memory {
             }),
         };
         Box::pin(ready(read))
+    }
+    fn read_record(&self, _: SegmentRange) -> BoxFuture<'_, Result<Vec<u8>, FilesError>> {
+        no_disk()
+    }
+    fn offload_status(&self) -> OffloadStatus {
+        OffloadStatus::default()
     }
     fn metrics(&self) -> Vec<Metric> {
         Vec::new()

@@ -15,34 +15,7 @@ pub struct Backup {
     /// The directory in which backups are stored, preferably one that all members see.
     pub directory: Option<PathBuf>,
     /// An S3-compatible store for the backups, instead of `directory`.
-    pub s3: Option<S3>,
-}
-
-/// An S3-compatible store.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct S3 {
-    /// The URL of the store: `https://s3.example`, or `http://...` on a trusted network.
-    pub endpoint: String,
-    /// The name of the bucket, which must exist.
-    pub bucket: String,
-    /// The prefix of the object names.
-    #[serde(default)]
-    pub prefix: String,
-    /// The region that requests are signed for.
-    #[serde(default = "region")]
-    pub region: String,
-    /// A TOML file with `access_key_id`, `secret_access_key` and, for temporary credentials, `session_token`, which no
-    /// other user may read. Without it they come from the environment: `AWS_ACCESS_KEY_ID`, `AWS_SECRET_ACCESS_KEY` and
-    /// `AWS_SESSION_TOKEN`.
-    pub credentials_file: Option<PathBuf>,
-    /// The name of a cluster secret that holds the credentials, in the format of `credentials_file` and instead of it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub credentials_secret: Option<String>,
-}
-
-fn region() -> String {
-    "us-east-1".to_owned()
+    pub s3: Option<onward_s3::Config>,
 }
 
 impl Default for Backup {
@@ -66,24 +39,7 @@ impl Backup {
             "backup: scheduled backups require exactly one destination; set either `backup.directory` or \
              `backup.s3.endpoint`"
         );
-        if let Some(s3) = &self.s3 {
-            let host = ["http://", "https://"]
-                .iter()
-                .find_map(|scheme| s3.endpoint.strip_prefix(scheme));
-            ensure!(
-                host.is_some_and(|host| !host.is_empty() && !host.contains('@')),
-                "backup.s3.endpoint: must be http://HOST or https://HOST, without credentials"
-            );
-            ensure!(
-                !s3.bucket.is_empty(),
-                "backup.s3.bucket: a bucket name is required"
-            );
-            ensure!(
-                s3.credentials_file.is_none() || s3.credentials_secret.is_none(),
-                "backup.s3: set either credentials_file or credentials_secret, not both"
-            );
-        }
-        Ok(())
+        self.s3.as_ref().map_or(Ok(()), |s3| s3.check("backup.s3"))
     }
 }
 

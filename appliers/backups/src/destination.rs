@@ -5,9 +5,9 @@
 
 use crate::config;
 use crate::directory::{self, Directory};
-use crate::s3::{self, Bucket};
 use anyhow::Result;
 use onward_node::Secrets;
+use onward_s3::Bucket;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -80,7 +80,7 @@ pub enum Upload {
     /// To a directory.
     File(directory::Upload),
     /// To a bucket.
-    Object(s3::Upload),
+    Object(onward_s3::Upload),
 }
 
 impl Destination {
@@ -91,7 +91,7 @@ impl Destination {
         }
         Ok(match (&config.directory, &config.s3) {
             (Some(path), _) => Some(Destination::Directory(Directory::new(path))),
-            (None, Some(s3)) => Some(Destination::S3(Bucket::new(s3, secrets)?)),
+            (None, Some(s3)) => Some(Destination::S3(Bucket::new("backup.s3", s3, secrets)?)),
             (None, None) => None,
         })
     }
@@ -101,7 +101,10 @@ impl Destination {
     pub async fn list(&self, cluster: Uuid, needed: bool) -> Result<Vec<Name>> {
         match self {
             Destination::Directory(directory) => directory.list().await,
-            Destination::S3(bucket) => bucket.list(cluster, needed).await,
+            Destination::S3(bucket) => {
+                let names = bucket.names_with_prefix(&Name::begin(cluster), needed).await?;
+                Ok(names.iter().filter_map(|name| Name::parse(name)).collect())
+            }
         }
     }
 

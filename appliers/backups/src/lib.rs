@@ -11,11 +11,9 @@
 
 mod apps;
 pub mod config;
-mod credentials;
 mod destination;
 mod directory;
 mod files;
-mod s3;
 mod schedule_state;
 mod scheduler;
 mod service;
@@ -36,8 +34,11 @@ use tokio::time::Instant;
 
 /// The longest pause before a retry; never longer than the interval.
 const RETRY_MAX: Duration = Duration::from_secs(60);
-/// How long the destination may take for one piece: longer than the retries of a store, which asserts this.
+/// How long the destination may take for one piece.
 const PIECE_TIMEOUT: Duration = Duration::from_secs(300);
+
+// Retrying an S3 request is pointless once the backup's sender has given up.
+const _: () = assert!(onward_s3::RETRY_SECONDS_MAX < PIECE_TIMEOUT.as_secs());
 
 /// The schedule of one node.
 struct Scheduled {

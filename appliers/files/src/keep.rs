@@ -3,10 +3,11 @@
 
 use crate::Content;
 use crate::incoming::{blocking, failed};
+use crate::store::GRACE;
 use futures::{StreamExt, stream};
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_node::{FilesError, Freshness};
-use onward_statemachine::files::{self, Digest, Total};
+use onward_statemachine::files::{self, Digest, Total, bucket};
 use onward_statemachine::{Revision, standby};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -101,20 +102,23 @@ fn update_alarm(content: &Content, pass: &Pass) {
     pass.set_alarms("members", alarm.into_iter());
 }
 
-/// The content that the log refers to and that is not here, with its sizes.
+/// The content that the log refers to and that is neither here nor offloaded, with its sizes.
 async fn missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
         let page = content
             .reader
             .read(|view| files::contents(view, after.as_ref(), PAGE));
-        let store = Arc::clone(&content.store);
+        let content = Arc::clone(content);
         let look = move || {
             let sizes = page
                 .items
                 .into_iter()
                 .map(|(digest, content)| (digest, content.size));
-            let missing = sizes.filter(|(digest, size)| store.size(*digest) != Some(*size));
+            let missing = sizes.filter(|(digest, size)| {
+                !content.reader.read(|view| bucket::is_offloaded(view, digest))
+                    && content.store.size(*digest) != Some(*size)
+            });
             Ok((missing.collect::<Vec<_>>(), page.next))
         };
         // This fails only when the process is ending.
@@ -134,7 +138,7 @@ async fn remove_unneeded(content: &Arc<Content>) -> Result<(), FilesError> {
     let store = Arc::clone(&content.store);
     let old = blocking(move || {
         store.remove_old_partials().map_err(|error| failed(&error))?;
-        store.old().map_err(|error| failed(&error))
+        store.older_than(GRACE).map_err(|error| failed(&error))
     })
     .await?;
     let is_unneeded = |digest: &Digest| !content.is_referred(*digest);
@@ -146,7 +150,8 @@ async fn remove_unneeded(content: &Arc<Content>) -> Result<(), FilesError> {
     fresh.map_err(|error| FilesError::Io(error.to_string()))?;
     for digest in unneeded.into_iter().filter(is_unneeded) {
         let store = Arc::clone(&content.store);
-        let removed = blocking(move || store.remove_old(digest).map_err(|error| failed(&error))).await?;
+        let removed =
+            blocking(move || store.remove_older(digest, GRACE).map_err(|error| failed(&error))).await?;
         tracing::debug!(%digest, removed, "found stored file content that is no longer in use");
     }
     Ok(())

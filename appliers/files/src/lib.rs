@@ -3,7 +3,7 @@
 //! The Raft log records only the digest and size of the content, and the references to it. The content itself is
 //! stored under `files` in each node's data directory. An upload is streamed to the other voters as it arrives, and
 //! is durable once a majority has written it to disk. [`keep`] ensures that every member eventually has all
-//! referenced content and removes the rest.
+//! referenced content and removes the rest. The exception is content that was moved to a bucket by [`offload`].
 //!
 //! Only verified content is served: the digest and size are checked before a file is moved into place. Transfers
 //! between members use the authenticated peer connections.
@@ -12,6 +12,7 @@ mod import;
 mod incoming;
 mod keep;
 mod members;
+pub mod offload;
 mod reading;
 mod room;
 mod source;
@@ -23,12 +24,14 @@ pub use import::{digest, import};
 
 use incoming::{Incoming, blocking};
 pub use keep::Replication;
+use offload::remote::Remote;
 use onward_node::{
-    BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Live, Members, Metric, NodeContext, Reader,
-    Reading, Upload, UploadHeader,
+    BoxFuture, Cluster, FilePieces, FileStore, Files, FilesError, Live, Members, Metric, NodeContext,
+    OffloadStatus, Reader, Reading, Upload, UploadHeader,
 };
 use onward_statemachine::NodeId;
 use onward_statemachine::files::{self, Digest};
+use onward_statemachine::objects::SegmentRange;
 use room::Room;
 use serde::{Deserialize, Serialize};
 use source::Source;
@@ -67,6 +70,7 @@ pub struct Content {
     reader: Arc<dyn Reader>,
     cluster: Arc<dyn Cluster>,
     config: Live<Config>,
+    remote: Arc<Remote>,
     /// The number of files whose content is not here yet.
     missing: AtomicU64,
     /// The last revision at which no content was missing.
@@ -84,13 +88,15 @@ pub fn open(
     data_dir: &Path,
     context: &NodeContext,
     members: Arc<dyn Members>,
-) -> io::Result<(Arc<dyn FileStore>, Replication)> {
+) -> io::Result<(Arc<Content>, Replication)> {
     let store = Store::open(data_dir)?;
     let room = Arc::new(Room {
         dir: store.dir().to_owned(),
         cluster: Arc::clone(&context.cluster),
     });
+    let remote = Remote::open(data_dir, context, Arc::clone(&room))?;
     let content = Arc::new_cyclic(|itself| Content {
+        remote,
         store,
         room,
         members,
@@ -106,6 +112,11 @@ pub fn open(
 }
 
 impl Content {
+    /// Applies the settings for offloading. On an error, the previous settings stay in force.
+    pub fn configure_offload(&self, config: &offload::Config) -> anyhow::Result<()> {
+        self.remote.configure(config)
+    }
+
     fn itself(&self) -> Arc<Content> {
         self.itself.upgrade().expect("whoever calls it holds it")
     }
@@ -148,7 +159,7 @@ impl Content {
         }
     }
 
-    /// Fetches content from another member.
+    /// Fetches content from the bucket or another member.
     async fn fetch(&self, digest: Digest, size: u64) -> Result<(), FilesError> {
         // Another fetch may be under way.
         drop(self.store.claim(digest, FETCH_PATIENCE).await);
@@ -156,16 +167,10 @@ impl Content {
             return Ok(());
         }
         let mut incoming = Incoming::resume(&self.store, &self.room, digest, size, members::PATIENCE).await?;
-        let mut received = incoming.from;
-        let mut others = self.others();
-        while received < size {
-            let (mut stream, _) = reading::elsewhere(self, &mut others, digest, received).await?;
-            // If a member goes away, the next one continues.
-            while received < size
-                && let Ok(piece) = stream.receive(size - received).await
-            {
-                received += piece.len() as u64;
-                incoming.write(piece).await?;
+        if incoming.from < size {
+            let mut source = reading::Reading::begin(self.itself(), digest, incoming.from).await?;
+            while let Some(piece) = source.next().await {
+                incoming.write(piece?).await?;
             }
         }
         incoming.finish().await.map(drop)
@@ -292,9 +297,45 @@ impl FileStore for Content {
         })
     }
 
+    fn read_record(&self, range: SegmentRange) -> BoxFuture<'_, Result<Vec<u8>, FilesError>> {
+        Box::pin(async move {
+            let SegmentRange {
+                segment,
+                offset,
+                length,
+                digest,
+            } = range;
+            if let Some(object) = self.remote.object(segment)
+                && self.store.size(segment).is_none()
+            {
+                let read = self.remote.read(segment, object, offset..offset + length).await;
+                let bytes = read.map_err(|error| match error {
+                    FilesError::NotFound { why, .. } => FilesError::Bucket(why),
+                    error => error,
+                })?;
+                if Digest::of(&bytes) != digest {
+                    return Err(self.remote.corrupt(segment, object, offset..offset + length));
+                }
+                return Ok(bytes);
+            }
+            let source = reading::Reading::begin(self.itself(), segment, offset).await?;
+            let bytes = source.take(length).await?;
+            if Digest::of(&bytes) != digest {
+                return Err(FilesError::Io(format!(
+                    "the stored file {segment} is corrupt; run `onward verify`"
+                )));
+            }
+            Ok(bytes)
+        })
+    }
+
+    fn offload_status(&self) -> OffloadStatus {
+        self.remote.status()
+    }
+
     fn metrics(&self) -> Vec<Metric> {
         let total = self.reader.read(files::total);
-        vec![
+        let mut metrics = vec![
             Metric::new(
                 "onward_files_bytes",
                 "Total size of all stored files in bytes. Identical content is counted once.",
@@ -305,7 +346,9 @@ impl FileStore for Content {
                 "Number of distinct files that this node has not fetched yet.",
                 Reading::Gauge(self.missing.load(Relaxed)),
             ),
-        ]
+        ];
+        metrics.extend(self.remote.metrics());
+        metrics
     }
 }
 

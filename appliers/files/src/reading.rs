@@ -1,10 +1,12 @@
-//! Streams content to one-time readers: from this node or, while it is not here, from another member.
+//! Streams content to one-time readers: from this node, the bucket or another member, in that order.
 
 use crate::Content;
 use crate::members::ask;
 use crate::source::Source;
 use crate::wire::Stream;
 use bytes::Bytes;
+use futures::StreamExt;
+use futures::stream::{self, BoxStream};
 use onward_node::{BoxFuture, FilePieces, FilesError};
 use onward_statemachine::NodeId;
 use onward_statemachine::files::Digest;
@@ -13,6 +15,7 @@ use std::sync::Arc;
 enum From {
     Here(Source),
     There(Stream),
+    Bucket(BoxStream<'static, Result<Bytes, FilesError>>),
 }
 
 pub(crate) struct Reading {
@@ -33,10 +36,7 @@ impl Reading {
                 let size = source.size;
                 (From::Here(source), size)
             }
-            None => {
-                let (stream, left) = elsewhere(&content, &mut others, digest, at).await?;
-                (From::There(stream), at + left)
-            }
+            None => remote_source(&content, &mut others, digest, at).await?,
         };
         Ok(Reading {
             content,
@@ -48,6 +48,21 @@ impl Reading {
         })
     }
 
+    /// Reads the next `length` bytes, or as many as are left.
+    pub(crate) async fn take(mut self, length: u64) -> Result<Vec<u8>, FilesError> {
+        if let From::Here(source) = &mut self.from {
+            source.truncate(self.at + length);
+        }
+        let mut bytes = Vec::new();
+        while (bytes.len() as u64) < length
+            && let Some(piece) = self.next().await
+        {
+            bytes.extend_from_slice(&piece?);
+        }
+        bytes.truncate(length as usize);
+        Ok(bytes)
+    }
+
     async fn piece(&mut self) -> Result<Option<Bytes>, FilesError> {
         loop {
             let left = self.size.saturating_sub(self.at);
@@ -56,6 +71,7 @@ impl Reading {
             }
             let stream = match &mut self.from {
                 From::Here(source) => return source.piece(self.at).await,
+                From::Bucket(blocks) => return blocks.next().await.transpose(),
                 From::There(stream) => stream,
             };
             if let Ok(piece) = stream.receive(left).await {
@@ -78,8 +94,36 @@ impl FilePieces for Reading {
     }
 }
 
+/// The source and the size of content that is not on this node.
+async fn remote_source(
+    content: &Content,
+    others: &mut Vec<NodeId>,
+    digest: Digest,
+    at: u64,
+) -> Result<(From, u64), FilesError> {
+    let mut lost = None;
+    if let Some(object) = content.remote.object(digest) {
+        // The first block is read now, so that the caller can report an error before it begins its response.
+        let mut blocks = content.remote.stream(digest, object, at);
+        match blocks.next().await.transpose() {
+            Ok(first) => {
+                return Ok((
+                    From::Bucket(stream::iter(first.map(Ok)).chain(blocks).boxed()),
+                    object.size,
+                ));
+            }
+            // A user may have replaced the lost object by uploading the file again.
+            Err(FilesError::NotFound { why, .. }) => lost = Some(FilesError::Bucket(why)),
+            Err(error) => return Err(error),
+        }
+    }
+    let found = elsewhere(content, others, digest, at).await;
+    let (stream, left) = found.map_err(|error| lost.unwrap_or(error))?;
+    Ok((From::There(stream), content.size(digest).unwrap_or(at + left)))
+}
+
 /// Asks one member after another for the bytes from `at` on, and each once.
-pub(crate) async fn elsewhere(
+async fn elsewhere(
     content: &Content,
     others: &mut Vec<NodeId>,
     digest: Digest,

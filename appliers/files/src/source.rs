@@ -32,6 +32,11 @@ impl Source {
         }
     }
 
+    /// Ends the content early.
+    pub(crate) fn truncate(&mut self, size: u64) {
+        self.size = self.size.min(size);
+    }
+
     /// The bytes from an offset on, once there are any; `None` at the end.
     pub(crate) async fn piece(&mut self, from: u64) -> Result<Option<Bytes>, FilesError> {
         if from >= self.size {
@@ -39,7 +44,7 @@ impl Source {
         }
         let written = self.written.wait_for(|written| *written > from).await;
         let written = *written.map_err(|_| FilesError::Io("the upload was interrupted".to_owned()))?;
-        let length = PIECE_BYTES.min(written - from) as usize;
+        let length = PIECE_BYTES.min(written.min(self.size) - from) as usize;
         let file = Arc::clone(&self.file);
         let read = move || {
             let mut piece = vec![0; length];

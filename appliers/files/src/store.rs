@@ -156,14 +156,19 @@ impl Store {
         Ok(true)
     }
 
-    /// All content that has been here for longer than [`GRACE`].
-    pub(crate) fn old(&self) -> io::Result<Vec<Digest>> {
+    /// How long ago content was written or last requested, if it is here.
+    pub(crate) fn age(&self, digest: Digest) -> Option<Duration> {
+        age(&self.path(digest)).ok()
+    }
+
+    /// All content of at least this age.
+    pub(crate) fn older_than(&self, min_age: Duration) -> io::Result<Vec<Digest>> {
         let mut found = Vec::new();
         for entry in fs::read_dir(&self.dir)? {
             let entry = entry?;
             let digest = entry.file_name().to_str().and_then(|name| name.parse().ok());
             if let Some(digest) = digest
-                && age(&entry.path())? > GRACE
+                && self.age(digest).is_some_and(|age| age >= min_age)
             {
                 found.push(digest);
             }
@@ -171,13 +176,12 @@ impl Store {
         Ok(found)
     }
 
-    /// Removes content, unless its removal was put off.
-    pub(crate) fn remove_old(&self, digest: Digest) -> io::Result<bool> {
+    /// Removes content if it still has at least this age.
+    pub(crate) fn remove_older(&self, digest: Digest, min_age: Duration) -> io::Result<bool> {
         let _held = lock(&self.removal);
-        let path = self.path(digest);
-        let is_old = age(&path)? > GRACE;
+        let is_old = self.age(digest).is_some_and(|age| age >= min_age);
         if is_old {
-            fs::remove_file(path)?;
+            fs::remove_file(self.path(digest))?;
         }
         Ok(is_old)
     }
@@ -235,16 +239,19 @@ mod tests {
         let file = File::open(&upload).expect("there");
         store.keep(&upload, &file, digest).expect("is kept");
         assert_eq!(
-            (store.size(digest), store.old().expect("looks")),
+            (store.size(digest), store.older_than(GRACE).expect("looks")),
             (Some(3), vec![])
         );
         make_old(&store.path(digest), GRACE);
-        assert_eq!(store.old().expect("looks"), [digest]);
+        assert_eq!(store.older_than(GRACE).expect("looks"), [digest]);
         assert!(!store.put_off(digest, 4).expect("looks"), "it has another size");
         assert!(store.put_off(digest, 3).expect("looks"));
-        assert!(!store.remove_old(digest).expect("looks"), "somebody needs it");
+        assert!(
+            !store.remove_older(digest, GRACE).expect("looks"),
+            "somebody needs it"
+        );
         make_old(&store.path(digest), GRACE);
-        assert!(store.remove_old(digest).expect("removes"));
+        assert!(store.remove_older(digest, GRACE).expect("removes"));
         assert_eq!(store.size(digest), None);
     }
 

@@ -1,10 +1,21 @@
-//! Finds the blobs that no revision refers to.
+//! Finds the blobs and segments that no revision refers to.
 
 use onward_node::Reader;
+use onward_statemachine::objects::segments;
 use onward_statemachine::{Command, files, objects};
 
-/// The commands that release the blobs that nothing refers to any more.
+/// The commands that release the blobs and segments that nothing refers to any more.
 pub fn releases(reader: &dyn Reader) -> Vec<Command> {
+    let mut releases = blob_releases(reader);
+    for holder in reader.read(|view| files::holders(view, segments::HOLDERS)) {
+        if reader.read(|view| segments::is_obsolete(view, &holder)) {
+            releases.push(Command::Files(files::Command::Release { holder }));
+        }
+    }
+    releases
+}
+
+fn blob_releases(reader: &dyn Reader) -> Vec<Command> {
     let unused = reader.read(|view| {
         let mut unused = Vec::new();
         for holder in files::holders(view, objects::BLOB_HOLDERS)? {

@@ -2,6 +2,7 @@
 //! [`LostTransactions`] aborts the transactions of unreachable nodes.
 
 mod blobs;
+mod live_set;
 mod lost;
 mod packs;
 #[cfg(test)]

@@ -1,5 +1,5 @@
 use crate::{LostTransactions, Packs};
-use onward_node::testing::SingleNode;
+use onward_node::testing::{Alone, SingleNode};
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
 use onward_statemachine::{Command, NodeId};
 use std::sync::Arc;
@@ -26,7 +26,11 @@ async fn a_pack_leaves_the_current_revision() {
             .unwrap();
     }
     node.accept(Command::Objects(objects::Command::Pack { storage, until: last }));
-    node.run_once(&mut Packs::default()).await.unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    let (files, _) =
+        onward_appliers_files::open(&Default::default(), dir.path(), &node.context(), Arc::new(Alone))
+            .unwrap();
+    node.run_once(&mut Packs::new(files)).await.unwrap();
     let left = node.read(|view| objects::revisions(view, storage, None, 10));
     assert_eq!(left.iter().map(|(_, tid, _)| *tid).collect::<Vec<_>>(), [last]);
     assert!(

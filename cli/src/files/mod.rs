@@ -1,6 +1,7 @@
-//! `onward file`: files of any size, which every server keeps.
+//! `onward file`: files of any size.
 
 pub(crate) mod get;
+pub(crate) mod offload;
 pub(crate) mod put;
 
 use crate::shell::{Cell, Result, Session, Table, commands, examples, size};

@@ -274,6 +274,29 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// `backup.s3.credentials_file`, in the same format.
     "backup.s3.credentials_secret": Text;
 
+    /// URL of an S3-compatible object store to [offload](../guides/offload.md) files and older ZODB data to. Use
+    /// `http://` only on a trusted network.
+    "offload.s3.endpoint": Text, or "nothing is offloaded";
+    /// S3 bucket for offloaded data. The bucket must already exist.
+    "offload.s3.bucket": Text;
+    /// Prefix for the S3 object keys of offloaded data.
+    "offload.s3.prefix": Text = "";
+    /// Region used to sign S3 requests.
+    "offload.s3.region": Text = "us-east-1";
+    /// Path of a credentials file on each server, in the format of `backup.s3.credentials_file`.
+    "offload.s3.credentials_file": Text, or "AWS environment variables";
+    /// Name of a [secret](../guides/secrets.md) that contains the S3 credentials. An alternative to
+    /// `offload.s3.credentials_file`, in the same format.
+    "offload.s3.credentials_secret": Text;
+    /// Age at which files and ZODB records move to the bucket, in seconds.
+    "offload.after_s": Number = "86400";
+    /// Maximum size of each server's disk cache of offloaded data, in MiB.
+    "offload.cache_mib": Number = "1024";
+    /// How long an object stays in the bucket after its last use, in seconds. Must exceed the duration of a backup.
+    "offload.delete_after_s": Number = "604800";
+    /// Stop offloading, and copy all offloaded data back to the servers.
+    "offload.recall": Boolean = "false";
+
     /// Highest feature level that the cluster may reach. Set it before an upgrade so that you can
     /// [roll back to the previous version](../guides/upgrade.md).
     "upgrade.feature_level": Number, or "the highest level that all servers support";

@@ -16,7 +16,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that lacks no more than this has caught up. This many entries are always kept, however long they are and
-/// however full the disk is.
+/// however full the disk is. The exception is the entries before a vacuum ([`crate::node::vacuum`]).
 const NEAR_ENTRIES: u64 = 10_000;
 
 impl NodeCore {
@@ -33,13 +33,14 @@ impl NodeCore {
             let short = self.disk_space.own().is_some_and(|own| own.stage > Stage::Enough);
             let near = self.snapshots.keep_entries.min(NEAR_ENTRIES);
             let least = snapshot.saturating_sub(near);
+            let before_kept = self.log.start_of_kept(snapshot).saturating_sub(1);
             let upto = if short {
                 least
             } else {
                 let most = snapshot.saturating_sub(self.snapshots.keep_entries);
-                let start = self.log.start_of_kept(snapshot);
-                most.max(start.saturating_sub(1)).min(least)
+                most.max(before_kept).min(least)
             };
+            let upto = upto.max(before_kept.min(self.disk_space.vacuumed_at.load(Relaxed)));
             let floor = match &metrics.replication {
                 Some(known) if !short => {
                     let matched = known

@@ -17,8 +17,8 @@ use crate::platform::files::Space;
 use onward_statemachine::{Command, DiskEffect};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU8, AtomicU64};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::Notify;
@@ -124,6 +124,8 @@ pub(crate) struct DiskSpace {
     shortage: Mutex<Option<Shortage>>,
     /// On the leader: its term, and since when it leads.
     leads_since: Mutex<Option<(u64, Instant)>>,
+    /// The applied index at the last vacuum. The Raft log up to there may be mostly offloaded data.
+    pub(crate) vacuumed_at: AtomicU64,
     /// Notified when this node's disk enters another stage.
     pub(crate) moved: Notify,
 }

@@ -109,6 +109,7 @@ impl NodeCore {
             loop {
                 floor.mark_unchanged();
                 let pause = self.move_base(&mut told).await;
+                self.vacuum().await;
                 let core = self.clone();
                 // Closing and deleting a database takes a while.
                 drop(blocking(move || core.state.pasts.let_go(IDLE_MAX)).await);

@@ -13,6 +13,7 @@ mod metrics;
 mod reporting;
 pub(crate) mod reports;
 mod status;
+mod vacuum;
 
 pub use error::StartError;
 

@@ -183,6 +183,10 @@ impl StateDisk for SimulatedState {
         Ok(())
     }
 
+    fn vacuum(&self, _deleted: u64, _free_bytes: u64) -> io::Result<bool> {
+        Ok(false)
+    }
+
     fn flush(&self) -> io::Result<()> {
         self.flush_rows(&mut lock(&self.rows))
     }

@@ -480,6 +480,11 @@ impl State {
         Ok(true)
     }
 
+    /// Rewrites the state without the rows that offloading has deleted, if that is due; see [`StateDisk::vacuum`].
+    pub(crate) fn vacuum(&self, deleted: u64, free_bytes: u64) -> io::Result<bool> {
+        self.generation().disk().vacuum(deleted, free_bytes)
+    }
+
     /// Deletes the part of the journal that is in the base.
     pub(crate) fn cut_journal(&self) -> io::Result<()> {
         let generation = self.generation();

@@ -51,7 +51,10 @@ fn then(view: &dyn View) -> Result<Then, Fault> {
     let listing = kv::range(view, b"", None, 1000, usize::MAX)?;
     let pairs = listing.items.into_iter().map(|(key, pair)| (key.0, pair.value));
     let object = match objects::load_at(view, objects::Storage::FIRST, Oid(1), Tid::MAX)? {
-        objects::Load::Found { bytes, .. } => Some(bytes),
+        objects::Load::Found {
+            data: objects::RecordData::Inline(bytes),
+            ..
+        } => Some(bytes),
         _ => None,
     };
     Ok((pairs.collect(), object))

@@ -2,13 +2,14 @@
 
 use crate::arguments::Arguments;
 use crate::blobs::Incoming;
-use crate::bytes::{self, oid as oid_value, tid as tid_value};
+use crate::bytes::{oid as oid_value, tid as tid_value};
 use crate::exception::PythonException;
 use crate::session::{Answer, BlobOf, Call, Session};
 use crate::storages::{OpenStorage, count};
 use crate::transaction::Transaction;
 use crate::{history, log, packing};
-use onward_statemachine::objects::{self, Load, Metadata, Oid, Op, Payload, Restored, Tid};
+use onward_statemachine::files::Digest;
+use onward_statemachine::objects::{self, Metadata, Oid, Op, Payload, Restored, Tid};
 use onward_statemachine::standby;
 use onward_zodb::{Value, pickle, records};
 use std::sync::Arc;
@@ -39,9 +40,9 @@ impl Session {
         let done = match method.as_str() {
             "loadBefore" => {
                 count(&storage.counts.loads);
-                self.load_before(&storage, arguments.oid()?, arguments.tid()?)?
+                return self.load_before(id, &storage, (arguments.oid()?, arguments.tid()?), None);
             }
-            "loadSerial" => self.load_serial(&storage, arguments.oid()?, arguments.tid()?)?,
+            "loadSerial" => return self.load_serial(id, &storage, arguments.oid()?, arguments.tid()?),
             "getTid" => self.serial_of(&storage, arguments.oid()?)?,
             "storea" => {
                 let (oid, read) = (arguments.oid()?, arguments.optional_tid()?);
@@ -224,7 +225,12 @@ impl Session {
             }
             "record_iternext" => {
                 let from = arguments.optional_tid()?.map_or(Oid(0), |number| Oid(number.0));
-                self.read_state(|view| history::next_record(view, &storage, from))?
+                let (oid, tid, data, next) =
+                    self.read_state(|view| history::next_record(view, &storage, from))?;
+                let next = next.map_or(Value::None, oid_value);
+                return self.with_data(id, data, move |data| {
+                    Value::Tuple(vec![oid_value(oid), tid_value(tid), data, next])
+                });
             }
             "iterator_start" => {
                 let (start, stop) = (arguments.optional_tid()?, arguments.optional_tid()?);
@@ -245,8 +251,16 @@ impl Session {
             "iterator_record_next" => {
                 let iterator = arguments.integer();
                 let reader = self.server.context.reader.clone();
-                self.iterators
-                    .next_record(&reader, storage.feed.storage, iterator)?
+                let Some((oid, tid, data, same)) =
+                    self.iterators
+                        .next_record(&reader, storage.feed.storage, iterator)?
+                else {
+                    return Ok(Some(Value::None));
+                };
+                let same = same.map_or(Value::None, tid_value);
+                return self.with_data(id, data, move |data| {
+                    Value::Tuple(vec![oid_value(oid), tid_value(tid), data, same])
+                });
             }
             "iterator_gc" => {
                 self.iterators.forget(arguments.next());
@@ -332,26 +346,6 @@ impl Session {
         self.server.context.reader.read(read)
     }
 
-    fn load_before(&self, storage: &OpenStorage, oid: Oid, tid: Tid) -> Result<Value, PythonException> {
-        let storage = storage.feed.storage;
-        match self.read_state(|view| objects::load_before(view, storage, oid, tid).map(Ok))? {
-            Load::Found { serial, next, bytes } => {
-                let next = next.map_or(Value::None, tid_value);
-                Ok(Value::Tuple(vec![bytes::bytes(bytes), tid_value(serial), next]))
-            }
-            Load::NotYet => Ok(Value::None),
-            Load::Unknown | Load::Deleted { .. } => Err(PythonException::no_object(oid)),
-        }
-    }
-
-    fn load_serial(&self, storage: &OpenStorage, oid: Oid, serial: Tid) -> Result<Value, PythonException> {
-        let storage = storage.feed.storage;
-        let found = self.read_state(|view| objects::load_serial(view, storage, oid, serial).map(Ok))?;
-        found
-            .map(bytes::bytes)
-            .ok_or_else(|| PythonException::no_object(oid))
-    }
-
     fn serial_of(&self, storage: &OpenStorage, oid: Oid) -> Result<Value, PythonException> {
         let storage = storage.feed.storage;
         let current = self.read_state(|view| objects::current(view, storage, oid).map(Ok))?;
@@ -373,7 +367,7 @@ impl Session {
             match (record.holds(tid), data) {
                 (Payload::Nothing { .. }, None) => Ok(true),
                 (Payload::Bytes { place, size, .. }, Some(data)) if size == data.len() as u64 => {
-                    Ok(objects::bytes(view, storage, oid, place)? == data)
+                    Ok(objects::data(view, storage, oid, place)?.digest() == Digest::of(data))
                 }
                 _ => Ok(false),
             }

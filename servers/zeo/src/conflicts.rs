@@ -1,7 +1,12 @@
 //! The conflicts of a vote, with what it takes to resolve them.
 
 use crate::bytes;
-use onward_statemachine::objects::{self, Conflict, DataLocation, Failure, Load, Oid, Op, Pending, Storage};
+use crate::exception::PythonException;
+use crate::transaction::Log;
+use onward_node::FilesError;
+use onward_statemachine::objects::{
+    self, Conflict, DataLocation, Failure, Load, Oid, Op, Pending, RecordData, Storage,
+};
 use onward_statemachine::{Fault, Revision, View};
 use onward_zodb::{Value, counters, records};
 use std::collections::HashMap;
@@ -37,42 +42,56 @@ impl Conflicting {
 ///
 /// An application may want to see that it cannot undo something. So an undo fails, unless every client can merge its
 /// objects: those of BTrees, which ZODB cannot do without.
-pub fn read(
-    view: &dyn View,
-    storage: Storage,
+pub async fn read(
+    log: &Log,
     transaction: Revision,
     conflicts: Vec<Conflict>,
-) -> Result<Result<Vec<Conflicting>, Failure>, Fault> {
-    let Some(pending) = objects::pending(view, storage, transaction)? else {
-        return Ok(Ok(Vec::new()));
-    };
-    let stored = stored(transaction, &pending);
+) -> Result<Vec<Conflicting>, PythonException> {
+    let (reader, storage) = (&log.context.reader, log.storage);
+    let wanted = reader.read(|view| wanted(view, storage, transaction, conflicts));
     let (mut found, mut changed) = (Vec::new(), Vec::new());
-    for conflict in conflicts {
-        let Conflict { oid, expected, .. } = conflict;
-        let wanted = match stored.get(&oid) {
-            Some(place) => objects::bytes(view, storage, oid, *place)?,
-            None => match objects::load_before(view, storage, oid, expected)? {
-                Load::Found { bytes, .. } => bytes,
-                Load::Unknown | Load::NotYet | Load::Deleted { .. } => Vec::new(),
-            },
-        };
-        let is_of_btrees = || records::class_name(&wanted).is_ok_and(|name| name.starts_with("BTrees."));
-        if stored.contains_key(&oid) || is_of_btrees() {
-            let merged = merged(view, storage, conflict, &wanted)?;
+    for (conflict, data, is_stored) in wanted {
+        let wanted = log.files.resolve(data).await?;
+        if is_stored || records::class_name(&wanted).is_ok_and(|name| name.starts_with("BTrees.")) {
+            let merged = merged(log, conflict, &wanted).await?;
             found.push(Conflicting {
                 conflict,
                 wanted,
                 merged,
             });
         } else {
-            changed.push(oid);
+            changed.push(conflict.oid);
         }
     }
-    Ok(match changed.is_empty() {
-        true => Ok(found),
-        false => Err(Failure::ChangedSince(changed)),
-    })
+    if !changed.is_empty() {
+        return Err((&Failure::ChangedSince(changed)).into());
+    }
+    Ok(found)
+}
+
+/// Each conflict with the data that the transaction wants to write, and whether it stores that data instead of undoing.
+fn wanted(
+    view: &dyn View,
+    storage: Storage,
+    transaction: Revision,
+    conflicts: Vec<Conflict>,
+) -> Result<Vec<(Conflict, RecordData, bool)>, Fault> {
+    let Some(pending) = objects::pending(view, storage, transaction)? else {
+        return Ok(Vec::new());
+    };
+    let stored = stored(transaction, &pending);
+    let with_data = |conflict: Conflict| {
+        let Conflict { oid, expected, .. } = conflict;
+        let data = match stored.get(&oid) {
+            Some(place) => objects::data(view, storage, oid, *place)?,
+            None => match objects::load_before(view, storage, oid, expected)? {
+                Load::Found { data, .. } => data,
+                Load::Unknown | Load::NotYet | Load::Deleted { .. } => RecordData::Inline(Vec::new()),
+            },
+        };
+        Ok((conflict, data, stored.contains_key(&oid)))
+    };
+    conflicts.into_iter().map(with_data).collect()
 }
 
 /// Where the data are that a transaction stores. Of several for an object the last one counts.
@@ -100,19 +119,18 @@ fn stored(transaction: Revision, pending: &Pending) -> HashMap<Oid, DataLocation
 }
 
 /// The merged record of a counter. Its client would load two revisions first, while all other clients of the counter wait.
-fn merged(
-    view: &dyn View,
-    storage: Storage,
-    conflict: Conflict,
-    wanted: &[u8],
-) -> Result<Option<Vec<u8>>, Fault> {
+async fn merged(log: &Log, conflict: Conflict, wanted: &[u8]) -> Result<Option<Vec<u8>>, FilesError> {
     let Some(wanted) = counters::count(wanted) else {
         return Ok(None);
     };
-    let count_at = |serial| {
-        let record = objects::load_serial(view, storage, conflict.oid, serial)?;
-        Ok::<_, Fault>(record.as_deref().and_then(counters::count))
+    let reader = &log.context.reader;
+    let load = |serial| reader.read(|view| objects::load_serial(view, log.storage, conflict.oid, serial));
+    let Some((read, committed)) = load(conflict.expected).zip(load(conflict.actual)) else {
+        return Ok(None);
     };
-    let counts = count_at(conflict.expected)?.zip(count_at(conflict.actual)?);
-    Ok(counts.and_then(|(read, committed)| counters::merged(read, committed, wanted)))
+    let read = counters::count(&log.files.resolve(read).await?);
+    let committed = counters::count(&log.files.resolve(committed).await?);
+    Ok(read
+        .zip(committed)
+        .and_then(|(read, committed)| counters::merged(read, committed, wanted)))
 }

@@ -1,6 +1,7 @@
 //! Errors as a client raises them: the name of a Python class, and its arguments (`ZEO.asyncio.marshal`).
 
 use crate::bytes::{oid, tid};
+use onward_node::FilesError;
 use onward_statemachine::objects::{Conflict, Failure, Oid, Refusal};
 use onward_zodb::Value;
 
@@ -87,6 +88,12 @@ impl PythonException {
     /// The exception as the value of a reply.
     pub fn into_value(self) -> Value {
         Value::Tuple(vec![text(self.class), self.made_of])
+    }
+}
+
+impl From<FilesError> for PythonException {
+    fn from(error: FilesError) -> Self {
+        PythonException::storage_error(error.to_string())
     }
 }
 

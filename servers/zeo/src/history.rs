@@ -1,11 +1,11 @@
 //! Object history and the undo log, as `ZODB.FileStorage` reports them.
 
-use crate::bytes::{bytes, oid as oid_value, tid as tid_value};
+use crate::bytes::{bytes, tid as tid_value};
 use crate::exception::PythonException;
 use crate::storages::OpenStorage;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use onward_statemachine::objects::{self, Metadata, Oid, Payload, Storage, Tid};
+use onward_statemachine::objects::{self, Metadata, Oid, Payload, RecordData, Storage, Tid};
 use onward_statemachine::{Fault, Order, View, every};
 use onward_zodb::{Value, pickle};
 
@@ -162,12 +162,15 @@ pub fn undo_log(
     Ok(Ok(Value::List(found)))
 }
 
-/// The first object from `from` on, with its data and the next oid.
+/// An object with its serial and data, and the next oid.
+pub type CurrentRecord = (Oid, Tid, Option<RecordData>, Option<Oid>);
+
+/// The first object from `from` on.
 pub fn next_record(
     view: &dyn View,
     storage: &OpenStorage,
     from: Oid,
-) -> Result<Result<Value, PythonException>, Fault> {
+) -> Result<Result<CurrentRecord, PythonException>, Fault> {
     let storage = storage.feed.storage;
     let after = from.0.checked_sub(1).map(Oid);
     let objects = every(|page: Option<&Oid>| objects::objects(view, storage, page.copied().or(after), 2));
@@ -178,10 +181,5 @@ pub fn next_record(
         )));
     };
     let data = objects::load_serial(view, storage, oid, tid)?;
-    Ok(Ok(Value::Tuple(vec![
-        oid_value(oid),
-        tid_value(tid),
-        data.map_or(Value::None, bytes),
-        objects.next().map_or(Value::None, |(next, ..)| oid_value(next)),
-    ])))
+    Ok(Ok((oid, tid, data, objects.next().map(|(next, ..)| next))))
 }

@@ -1,11 +1,11 @@
 //! Iterators over the transactions of a storage, which clients advance step by step.
 
-use crate::bytes::{bytes, oid, tid as tid_value};
+use crate::bytes::{bytes, tid as tid_value};
 use crate::exception::PythonException;
 use crate::history::{extension, status};
 use onward_node::Reader;
 use onward_statemachine::Order;
-use onward_statemachine::objects::{self, Oid, Storage, Tid};
+use onward_statemachine::objects::{self, Oid, RecordData, Storage, Tid};
 use onward_zodb::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,6 +27,9 @@ enum Walk {
         oids: std::vec::IntoIter<Oid>,
     },
 }
+
+/// An object with its serial and data, and the transaction whose revision it repeats.
+pub type WrittenRecord = (Oid, Tid, Option<RecordData>, Option<Tid>);
 
 fn gone() -> PythonException {
     PythonException::key_error("the requested storage iterator does not exist or has already reached its end")
@@ -105,26 +108,21 @@ impl Iterators {
         reader: &Arc<dyn Reader>,
         storage: Storage,
         id: Option<i64>,
-    ) -> Result<Value, PythonException> {
+    ) -> Result<Option<WrittenRecord>, PythonException> {
         let id = id.ok_or_else(gone)?;
         let Some(Walk::Records { tid, oids }) = self.all.get_mut(&id) else {
             return Err(gone());
         };
         let Some(next) = oids.next() else {
             self.all.remove(&id);
-            return Ok(Value::None);
+            return Ok(None);
         };
         let tid = *tid;
         let (data, same) = reader.read(|view| {
             let same = objects::holds(view, storage, next, tid)?.and_then(|holds| holds.same());
             Ok((objects::load_serial(view, storage, next, tid)?, same))
         });
-        Ok(Value::Tuple(vec![
-            oid(next),
-            tid_value(tid),
-            data.map_or(Value::None, bytes),
-            same.map_or(Value::None, tid_value),
-        ]))
+        Ok(Some((next, tid, data, same)))
     }
 
     pub fn forget(&mut self, ids: Value) {

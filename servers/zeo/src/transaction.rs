@@ -30,6 +30,7 @@ pub struct Log {
     pub node: NodeId,
     pub storage: Storage,
     pub live: Arc<Live>,
+    pub files: Arc<dyn onward_node::FileStore>,
 }
 
 pub struct Transaction {
@@ -242,13 +243,9 @@ impl Log {
         let answer = match verdict {
             VoteResult::Ready { undone } => Ok(VoteOutcome::Ready(undone)),
             VoteResult::Failed(failure) => Err((&failure).into()),
-            VoteResult::Conflicts(conflicts) => {
-                let reader = &self.context.reader;
-                let found = reader.read(|view| conflicts::read(view, self.storage, transaction, conflicts));
-                found
-                    .map(VoteOutcome::Conflicts)
-                    .map_err(|failure| (&failure).into())
-            }
+            VoteResult::Conflicts(conflicts) => conflicts::read(self, transaction, conflicts)
+                .await
+                .map(VoteOutcome::Conflicts),
             VoteResult::Waiting => Err(PythonException::lost()),
         };
         VoteReply {

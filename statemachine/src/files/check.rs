@@ -55,5 +55,5 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
             ),
         ));
     }
-    Ok(())
+    super::bucket::check(view, violations)
 }

@@ -1,6 +1,6 @@
 use super::query::{content, get, held, total};
 use super::types::*;
-use super::{Digest, Event};
+use super::{Digest, Event, bucket};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, Properties, Revision, Stop, View, check_length,
@@ -30,18 +30,23 @@ pub enum Command {
     },
     /// Release all content that a holder keeps; also succeeds if it keeps none.
     Release { holder: String },
+    /// Record a step in the life of an object in the bucket.
+    Bucket { digest: Digest, step: bucket::Step },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
             Command::Put { .. } | Command::Hold { .. } => DiskEffect::Grows,
-            Command::Remove { .. } | Command::Release { .. } => DiskEffect::Frees,
+            Command::Remove { .. } | Command::Release { .. } | Command::Bucket { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::Bucket { .. } => bucket::FEATURE_LEVEL,
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -52,7 +57,7 @@ impl Needs for Command {
                 need(Verb::Write, Kind::File, Objects::named(name));
             }
             // Only members propose these commands, for other areas.
-            Command::Hold { .. } | Command::Release { .. } => {
+            Command::Hold { .. } | Command::Release { .. } | Command::Bucket { .. } => {
                 need(Verb::Write, Kind::File, Objects::Prefix(b""));
             }
         }
@@ -83,6 +88,8 @@ pub enum Refusal {
     QuotaExceeded { size: u64, used: u64, quota: u64 },
     #[error("`{holder}` references too many files (maximum {HOLDS_MAX})")]
     TooMany { holder: String },
+    #[error("the state of the offloaded file {digest} has changed")]
+    BucketState { digest: Digest },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -161,7 +168,7 @@ fn check_content(
     }
 }
 
-pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     let event = match command {
         Command::Put {
             name,
@@ -219,6 +226,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 holder: holder.clone(),
             }
         }
+        Command::Bucket { digest, step } => return bucket::decide(view, ctx, *digest, *step),
     };
     Ok(Accepted::event(event))
 }

@@ -1,6 +1,6 @@
-use super::Digest;
 use super::query::{held, total};
 use super::types::*;
+use super::{Digest, bucket};
 use crate::core::{Context, Fault, Txn};
 use serde::{Deserialize, Serialize};
 
@@ -26,6 +26,11 @@ pub enum Event {
     Released {
         holder: String,
     },
+    /// An object in the bucket changed its state, or was removed from the index.
+    BucketChanged {
+        digest: Digest,
+        object: Option<bucket::Object>,
+    },
 }
 
 /// Increments the reference count of content.
@@ -40,6 +45,7 @@ fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<
                 changed: ctx.revision,
             };
             TOTAL.put(txn, &(), &total);
+            bucket::set_referenced(txn, ctx, digest, true)?;
             0
         }
     };
@@ -57,6 +63,7 @@ fn unrefer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest) -> Result<(), Fault
         return Ok(());
     }
     CONTENT.delete(txn, &digest);
+    bucket::set_referenced(txn, ctx, digest, false)?;
     let Total { count, bytes, .. } = total(txn)?;
     let left = count.checked_sub(1).zip(bytes.checked_sub(size));
     let (count, bytes) = left.ok_or_else(|| {
@@ -105,6 +112,18 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 HOLDS.delete(txn, &(holder.clone(), digest));
                 unrefer(txn, ctx, digest)?;
             }
+        }
+        Event::BucketChanged { digest, object } => {
+            match object {
+                Some(object) => bucket::OBJECTS.put(txn, digest, object),
+                None => bucket::OBJECTS.delete(txn, digest),
+            }
+            let changed = ctx.revision;
+            let total = Total {
+                changed,
+                ..total(txn)?
+            };
+            TOTAL.put(txn, &(), &total);
         }
     }
     Ok(())

@@ -4,9 +4,10 @@
 //! member. References keep content: the names of files, and **holders**, by which other areas keep content that needs
 //! no name.
 //!
-//! Owns the tables `files`, `content`, `holds` and `files total`. It never says where content is, or whether it is there:
-//! whoever proposes a command here has seen to it that a majority of the members has the bytes.
+//! Whoever proposes a reference ensures first that a majority of the members has the content. Later, the content may
+//! move to a [`bucket`].
 
+pub mod bucket;
 mod check;
 mod command;
 mod digest;
@@ -19,6 +20,6 @@ pub use command::{Command, Refusal, check_name, check_put, decide};
 pub use digest::{Digest, DigestError};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{content, content_in, contents, get, held, holders, list, total};
+pub use query::{content, content_in, contents, get, held, holders, holds, list, total};
 pub(crate) use types::TABLES;
 pub use types::*;

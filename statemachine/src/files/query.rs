@@ -55,6 +55,12 @@ pub fn holders(view: &dyn View, prefix: &str) -> Result<Vec<String>, Fault> {
     Ok(holders)
 }
 
+/// All holders with the content that they keep, after `after`.
+pub fn holds(view: &dyn View, after: Option<&Hold>, limit: usize) -> Result<Page<Hold, Hold>, Fault> {
+    let page = HOLDS.page(view, Range::all(), Order::Ascending, after, limit)?;
+    Ok(page.map(|(hold, ())| hold, |hold| hold))
+}
+
 pub fn total(view: &dyn View) -> Result<Total, Fault> {
     Ok(TOTAL.get(view, &())?.unwrap_or_default())
 }

@@ -32,20 +32,23 @@ pub struct Content {
     pub references: u64,
 }
 
+/// A holder, and content that it keeps.
+pub type Hold = (String, Digest);
+
 /// All content together, each counted once.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Total {
     pub count: u64,
     pub bytes: u64,
-    /// When content was last added or removed.
+    /// When content was last added, removed or moved.
     pub changed: Revision,
 }
 
 pub(super) const FILES: Table<String, File> = Table::new(keys::FILES, "files");
 pub(super) const CONTENT: Table<Digest, Content> = Table::new(keys::FILE_CONTENT, "content");
 /// The content that holders keep, by (holder, digest).
-pub(super) const HOLDS: Table<(String, Digest), ()> = Table::new(keys::FILE_HOLDS, "holds");
+pub(super) const HOLDS: Table<Hold, ()> = Table::new(keys::FILE_HOLDS, "holds");
 pub(super) const TOTAL: Table<(), Total> = Table::new(keys::FILES_TOTAL, "files total");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&FILES, &CONTENT, &HOLDS, &TOTAL];
+pub(crate) const TABLES: Tables = &[&FILES, &CONTENT, &HOLDS, &TOTAL, &super::bucket::OBJECTS];

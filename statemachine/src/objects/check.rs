@@ -3,7 +3,7 @@
 use super::pending::Phase;
 use super::tid::Newest;
 use super::types::*;
-use super::{Storage, query};
+use super::{Storage, query, segments};
 use crate::compat::storage_key::ByDigest;
 use crate::core::{Fault, Key as _, Order, Range, View, Violation};
 use std::collections::BTreeSet;
@@ -32,6 +32,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     for storage in storages {
         check_storage(view, storage, &mut broken)?;
         check_pending(view, storage, &mut broken)?;
+        segments::check(view, storage, &mut broken)?;
     }
     Ok(())
 }
@@ -70,21 +71,24 @@ fn check_pending(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(Strin
         }
     }
     let mut places = BTreeSet::new();
-    RECORDS.scan(view, &storage.range(), Order::Ascending, |(_, _, tid), record| {
-        if let Payload::Bytes {
-            place:
-                DataLocation::Stored {
+    RECORDS.scan(
+        view,
+        &storage.range(),
+        Order::Ascending,
+        |(_, oid, tid), record| {
+            if let Payload::Bytes { place, .. } = record.holds(tid.0)
+                && let DataLocation::Stored {
                     transaction,
                     data,
                     parts,
-                },
-            ..
-        } = record.holds(tid.0)
-        {
-            places.insert((transaction, data, parts));
-        }
-        Ok(ControlFlow::Continue(()))
-    })?;
+                } = place
+                && segments::extent(view, storage, oid, place)?.is_none()
+            {
+                places.insert((transaction, data, parts));
+            }
+            Ok(ControlFlow::Continue(()))
+        },
+    )?;
     parts += places.iter().map(|(.., parts)| u64::from(*parts)).sum::<u64>();
     let mut found = 0;
     DATA.scan(view, &storage.range(), Order::Ascending, |_, _| {
@@ -137,7 +141,7 @@ fn check_storage(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(Strin
         &storage.range(),
         Order::Ascending,
         |(_, oid, tid), record| {
-            let bytes = query::load_serial(view, storage, oid, tid.0)?.map(|bytes| bytes.len() as u64);
+            let bytes = query::load_serial(view, storage, oid, tid.0)?.map(|data| data.size());
             if bytes != record.size() {
                 broken(format!(
                     "stored ZODB data is inconsistent: object {oid} in transaction {} is {bytes:?} bytes \

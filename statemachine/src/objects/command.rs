@@ -1,13 +1,13 @@
 use super::types::*;
 use super::{
     Blob, Event, Failure, Oid, Original, Piece, Removal, Settings, Storage, Tid, VoteRequest, VoteResult,
-    blobs, import, pack, query, storage, vote,
+    blobs, import, pack, query, segments, storage, vote,
 };
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
 };
-use crate::files::Digest;
+use crate::files::{Digest, bucket};
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -86,6 +86,11 @@ pub enum Command {
         tid: Tid,
         blob: Blob,
     },
+    /// Replace the data of revisions with references into a segment.
+    AddSegment {
+        storage: Storage,
+        segment: segments::NewSegment,
+    },
 }
 
 impl Properties for Command {
@@ -110,7 +115,8 @@ impl Properties for Command {
             | Command::EndImport { .. }
             | Command::DropStorage { .. }
             | Command::Purge { .. }
-            | Command::ForgetBlob { .. } => DiskEffect::Frees,
+            | Command::ForgetBlob { .. }
+            | Command::AddSegment { .. } => DiskEffect::Frees,
         }
     }
 
@@ -125,6 +131,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::Commit { .. } | Command::AllocateOids { .. } => FEATURE_LEVEL_OLDEST,
+            Command::AddSegment { .. } => bucket::FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -266,6 +273,8 @@ pub enum Refusal {
     FirstStays,
     #[error("blob {digest} is still in use")]
     BlobUsed { digest: Digest },
+    #[error("cannot add segment {number}: the storage's next segment is {expected}")]
+    SegmentNumber { number: u64, expected: u64 },
 }
 
 /// The most conflicts that a refusal names.
@@ -393,6 +402,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             tid,
             blob,
         } => blobs::attach(view, (*storage, *oid, *tid), *blob),
+        Command::AddSegment { storage, segment } => segments::decide(view, *storage, segment),
     }
 }
 

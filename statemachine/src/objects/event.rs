@@ -2,8 +2,8 @@ use super::pending::{Change, CountChange, Pending, Phase, Piece, Stored};
 use super::tid::Newest;
 use super::types::*;
 use super::{
-    About, Blob, Imported, Oid, Pack, Removal, Settings, Storage, Swept, Tid, blobs, pack, query, storage,
-    unfinished,
+    About, Blob, Imported, Oid, Pack, Removal, Settings, Storage, Swept, Tid, blobs, pack, query, segments,
+    storage, unfinished,
 };
 use crate::core::{Context, Fault, Revision, Txn};
 use serde::{Deserialize, Serialize};
@@ -109,6 +109,11 @@ pub enum Event {
         oid: Oid,
         tid: Tid,
         blob: Blob,
+    },
+    /// The data of revisions moved into a segment.
+    SegmentAdded {
+        storage: Storage,
+        segment: segments::NewSegment,
     },
 }
 
@@ -245,6 +250,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             tid,
             blob,
         } => blobs::put(txn, *storage, *oid, *tid, *blob)?,
+        Event::SegmentAdded { storage, segment } => segments::add(txn, *storage, segment)?,
     }
     Ok(())
 }

@@ -7,7 +7,7 @@
 //! There are two ways to commit: in one command, in the first storage; and as ZODB's programs do it, in any storage, with data that
 //! come in parts, a vote that is kept, and a finish that cannot fail then ([`vote`]).
 //!
-//! Owns the storages, the revisions, their bytes, the transactions, those that are not committed, and for each storage the last tid
+//! Owns the storages, the revisions, their bytes (or the [`segments`] that hold them), the transactions, those that are not committed, and for each storage the last tid
 //! and oid. Never looks into the bytes, and never merges: resolving a conflict is the caller's.
 //!
 //! # Invariants
@@ -28,6 +28,7 @@ mod import;
 mod pack;
 mod pending;
 mod query;
+pub mod segments;
 mod settle;
 mod storage;
 #[cfg(test)]

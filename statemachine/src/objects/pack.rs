@@ -7,7 +7,7 @@ use super::command::{Refusal, Reply, refuse};
 use super::storage::{About, Pack, Settings};
 use super::tid::Newest;
 use super::types::*;
-use super::{Event, Oid, Storage, Tid, blobs, query, vote};
+use super::{Event, Oid, Storage, Tid, blobs, query, segments, vote};
 use crate::core::{Accepted, Context, Decision, Fault, Revision, Txn, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -141,7 +141,7 @@ pub(super) fn remove(
             RECORDS.delete(txn, &revision);
             blobs::remove(txn, storage, *oid, *tid)?;
             match holds {
-                Payload::Bytes { place, .. } if !stays => delete_bytes(txn, storage, *oid, place),
+                Payload::Bytes { place, .. } if !stays => segments::delete_data(txn, storage, *oid, place)?,
                 _ => {}
             }
             gone_for_good += u64::from(query::current(txn, storage, *oid)?.is_none());
@@ -167,19 +167,4 @@ pub(super) fn remove(
         about.bytes -= swept.bytes;
         about.oids -= gone_for_good;
     })
-}
-
-fn delete_bytes(txn: &mut Txn<'_>, storage: Storage, oid: Oid, place: DataLocation) {
-    match place {
-        DataLocation::Row(tid) => BYTES.delete(txn, &(storage, oid, Newest(tid))),
-        DataLocation::Stored {
-            transaction,
-            data,
-            parts,
-        } => {
-            for part in 0..parts {
-                DATA.delete(txn, &(storage, transaction.0, (data, part)));
-            }
-        }
-    }
 }

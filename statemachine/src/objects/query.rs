@@ -1,7 +1,8 @@
 use super::tid::Newest;
 use super::types::*;
-use super::{About, Oid, Storage, Tid};
+use super::{About, Oid, Storage, Tid, segments};
 use crate::core::{Fault, Order, Page, Range, View};
+use crate::files::Digest;
 
 /// The last tid and the largest oid of a storage.
 pub fn head(view: &dyn View, storage: Storage) -> Result<Head, Fault> {
@@ -32,23 +33,54 @@ pub fn storages(
     })
 }
 
-/// The bytes at `place`, of a revision of `oid`.
-pub fn bytes(view: &dyn View, storage: Storage, oid: Oid, place: DataLocation) -> Result<Vec<u8>, Fault> {
-    match place {
-        DataLocation::Row(tid) => Ok(BYTES.expect(view, &(storage, oid, Newest(tid)))?.0),
-        DataLocation::Stored {
-            transaction,
-            data,
-            parts,
-        } => {
-            let part = |part| DATA.expect(view, &(storage, transaction.0, (data, part)));
-            let mut bytes = part(0)?.0;
-            for number in 1..parts {
-                bytes.extend_from_slice(&part(number)?.0);
-            }
-            Ok(bytes)
+/// The data of a revision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RecordData {
+    Inline(Vec<u8>),
+    /// The data has to be read from the file store.
+    InSegment(SegmentRange),
+}
+
+/// A part of a segment's content.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SegmentRange {
+    pub segment: Digest,
+    pub offset: u64,
+    pub length: u64,
+    /// The digest of this part.
+    pub digest: Digest,
+}
+
+impl RecordData {
+    pub fn size(&self) -> u64 {
+        match self {
+            RecordData::Inline(bytes) => bytes.len() as u64,
+            RecordData::InSegment(range) => range.length,
         }
     }
+
+    pub fn digest(&self) -> Digest {
+        match self {
+            RecordData::Inline(bytes) => Digest::of(bytes),
+            RecordData::InSegment(range) => range.digest,
+        }
+    }
+}
+
+/// The data at `place`, of a revision of `oid`.
+pub fn data(view: &dyn View, storage: Storage, oid: Oid, place: DataLocation) -> Result<RecordData, Fault> {
+    if let Some(bytes) = segments::rows(view, storage, oid, place)? {
+        return Ok(RecordData::Inline(bytes));
+    }
+    let extent = segments::EXTENTS.expect(view, &(storage, segments::data_key(oid, place)))?;
+    Ok(RecordData::InSegment(SegmentRange {
+        segment: segments::SEGMENTS
+            .expect(view, &(storage, extent.segment))?
+            .digest,
+        offset: extent.offset.into(),
+        length: extent.length.into(),
+        digest: extent.digest,
+    }))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +101,7 @@ pub enum Load {
         serial: Tid,
         /// Which transaction wrote it next, if one did: the revision is current until then.
         next: Option<Tid>,
-        bytes: Vec<u8>,
+        data: RecordData,
     },
 }
 
@@ -104,7 +136,7 @@ pub fn load_at(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<
         Payload::Bytes { place, .. } => Load::Found {
             serial,
             next,
-            bytes: bytes(view, storage, oid, place)?,
+            data: data(view, storage, oid, place)?,
         },
     })
 }
@@ -115,10 +147,10 @@ pub fn load_serial(
     storage: Storage,
     oid: Oid,
     serial: Tid,
-) -> Result<Option<Vec<u8>>, Fault> {
+) -> Result<Option<RecordData>, Fault> {
     let record = record(view, storage, oid, serial)?;
     match record.map(|record| record.holds(serial)) {
-        Some(Payload::Bytes { place, .. }) => bytes(view, storage, oid, place).map(Some),
+        Some(Payload::Bytes { place, .. }) => data(view, storage, oid, place).map(Some),
         Some(Payload::Nothing { .. }) | None => Ok(None),
     }
 }

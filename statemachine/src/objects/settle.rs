@@ -303,8 +303,8 @@ impl PreparedTransaction<'_> {
                 },
             ) => Ok(a == b
                 || m == n
-                    && query::bytes(self.view, self.storage, oid, a)?
-                        == query::bytes(self.view, self.storage, oid, b)?),
+                    && query::data(self.view, self.storage, oid, a)?.digest()
+                        == query::data(self.view, self.storage, oid, b)?.digest()),
             _ => Ok(false),
         }
     }

@@ -2,7 +2,7 @@
 
 use super::command::refuse;
 use super::types::*;
-use super::{Event, Refusal, Reply, Tid, vote};
+use super::{Event, Refusal, Reply, Tid, segments, vote};
 use crate::core::{
     Accepted, Context, Decision, Fault, Key, Millis, Order, Revision, Stop, Table, Txn, View, check_length,
 };
@@ -136,8 +136,11 @@ pub(super) fn delete_some(txn: &mut Txn<'_>, storage: Storage) -> Result<(), Fau
         + first(txn, storage, &TRANSACTIONS, |_| 0)?
         + first(txn, storage, &PENDING, |_| 0)?
         + first(txn, storage, &BLOBS, |_| 0)?
-        + first(txn, storage, &BLOB_USES, |_| 0)?;
+        + first(txn, storage, &BLOB_USES, |_| 0)?
+        + first(txn, storage, &segments::EXTENTS, |_| 0)?
+        + first(txn, storage, &segments::SEGMENTS, |_| 0)?;
     if deleted == 0 {
+        segments::PROGRESS.delete(txn, &storage);
         HEAD.delete(txn, &storage);
         STORAGES.delete(txn, &storage);
     }

@@ -117,7 +117,11 @@ fn expected(model: &Model, oid: Oid, tid: Tid) -> Load {
     match seen.checked_sub(1).map(|newest| revisions[newest].clone()) {
         None => Load::NotYet,
         Some((serial, Content::Deleted)) => Load::Deleted { serial, next },
-        Some((serial, Content::Bytes(bytes))) => Load::Found { serial, next, bytes },
+        Some((serial, Content::Bytes(bytes))) => Load::Found {
+            serial,
+            next,
+            data: RecordData::Inline(bytes),
+        },
     }
 }
 
@@ -188,8 +192,10 @@ proptest! {
             for (oid, record) in &wrote {
                 let content = model[oid].iter().find(|(serial, _)| *serial == tid).map(|(_, content)| content);
                 prop_assert_eq!(record.size(), content.and_then(Content::size).map(|size| size as u64));
-                let bytes = load_serial(&store, FIRST, *oid, tid).expect("sound");
-                let found = bytes.map_or(Content::Deleted, Content::Bytes);
+                let found = match load_serial(&store, FIRST, *oid, tid).expect("sound") {
+                    Some(RecordData::Inline(bytes)) => Content::Bytes(bytes),
+                    _ => Content::Deleted,
+                };
                 prop_assert_eq!(Some(&found), content);
             }
             let metadata = transaction(&store, FIRST, tid).expect("sound").expect("it was committed");

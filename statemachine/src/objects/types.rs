@@ -1,7 +1,7 @@
 use super::pending::Pending;
 use super::storage::{About, Storage};
 use super::tid::Newest;
-use super::{Blob, Oid, Tid};
+use super::{Blob, Oid, Tid, segments};
 use crate::apply::ENVELOPE_BYTES_MAX;
 use crate::compat::storage_key::ByDigest;
 use crate::core::{Millis, Revision, Table, Tables};
@@ -272,4 +272,8 @@ pub(crate) const TABLES: Tables = &[
     &DATA,
     &BLOBS,
     &BLOB_USES,
+    &segments::EXTENTS,
+    &segments::SEGMENTS,
+    &segments::PROGRESS,
+    &segments::BYTES_MOVED,
 ];

@@ -28,6 +28,7 @@ mod netboot;
 mod networks;
 mod nodes;
 mod objects;
+mod offload;
 mod pools;
 mod power;
 mod progress;

@@ -4,8 +4,8 @@ use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
     app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
     ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks,
-    nodes, objects, pools, power, progress, pushes, reboots, rollouts, search, secrets, settings, sso,
-    standby, storages, summary, system, teams, timeline, upgrades, zones,
+    nodes, objects, offload, pools, power, progress, pushes, reboots, rollouts, search, secrets, settings,
+    sso, standby, storages, summary, system, teams, timeline, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -169,6 +169,7 @@ stamped_decoders! {
     timeline::Counts,
     timeline::Timeline,
     standby::Standby,
+    offload::Offload,
     upgrades::Checked,
     upgrades::Keys,
     upgrades::Upgrade,

@@ -81,4 +81,11 @@ pub enum Event {
     Released {
         holder: String,
     },
+    /// An object in the offload bucket changed its state.
+    BucketChanged {
+        digest: String,
+        /// `uploading`, `stored`, `recalling`, `released`, `deleting` or `deleted`. Absent if the cluster no longer
+        /// tracks the object.
+        state: Option<String>,
+    },
 }

@@ -42,6 +42,7 @@ pub mod netbox;
 pub mod networks;
 pub mod nodes;
 pub mod objects;
+pub mod offload;
 pub mod pools;
 pub mod power;
 pub mod progress;

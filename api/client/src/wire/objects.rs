@@ -288,6 +288,13 @@ pub enum Event {
         /// The SHA-256 digest of the blob.
         digest: String,
     },
+    /// The data of object revisions moved to a segment in the offload bucket.
+    SegmentAdded {
+        storage: u64,
+        /// The SHA-256 digest of the segment.
+        digest: String,
+        records: u64,
+    },
 }
 
 /// One object that a transaction wrote.

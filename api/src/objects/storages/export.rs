@@ -3,12 +3,13 @@
 use axum::body::Body;
 use bytes::Bytes;
 use futures::stream;
-use onward_node::Reader;
+use onward_node::{FileStore, Reader};
 use onward_statemachine::objects::{self, Oid, Payload, Storage, Tid};
 use onward_statemachine::{Fault, Order, View};
 use onward_zodb::filestorage::{Data, Record, Transaction, Writer};
 use std::io::{self, Write};
 use std::sync::Arc;
+use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 /// How much is sent at a time, in bytes.
@@ -46,12 +47,13 @@ impl Write for Chunks {
 }
 
 /// All transactions up to the last one of now.
-pub(super) fn body(reader: Arc<dyn Reader>, storage: Storage) -> Body {
+pub(super) fn body(reader: Arc<dyn Reader>, files: Arc<dyn FileStore>, storage: Storage) -> Body {
     let (to, chunks) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
         let chunk = Vec::new();
         let written = write(
             &*reader,
+            &*files,
             storage,
             Chunks {
                 chunk,
@@ -59,6 +61,7 @@ pub(super) fn body(reader: Arc<dyn Reader>, storage: Storage) -> Body {
             },
         );
         if let Err(error) = written {
+            tracing::warn!(%error, "ZODB export failed");
             // The connection breaks, so that a part is not mistaken for the whole.
             let _ = to.blocking_send(Err(error));
         }
@@ -69,7 +72,7 @@ pub(super) fn body(reader: Arc<dyn Reader>, storage: Storage) -> Body {
     }))
 }
 
-fn write(reader: &dyn Reader, storage: Storage, to: Chunks) -> io::Result<()> {
+fn write(reader: &dyn Reader, files: &dyn FileStore, storage: Storage, to: Chunks) -> io::Result<()> {
     let last = reader.read(|view| objects::head(view, storage)).tid;
     let mut writer = Writer::new(to).map_err(io::Error::other)?;
     let mut after = None;
@@ -97,7 +100,8 @@ fn write(reader: &dyn Reader, storage: Storage, to: Chunks) -> io::Result<()> {
                              exported; retry the export",
                         )
                     };
-                    Data::Bytes(data.ok_or_else(gone)?.into())
+                    let bytes = Handle::current().block_on(files.resolve(data.ok_or_else(gone)?));
+                    Data::Bytes(bytes.map_err(io::Error::other)?.into())
                 }
             };
             writer

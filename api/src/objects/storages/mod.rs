@@ -196,7 +196,8 @@ async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) 
         .read(read.fresh, |view| objects::storage(view, &name))
         .await?
         .or_else(missing)?;
-    let mut response = Response::new(export::body(app.dependencies.reader.clone(), found.value));
+    let files = crate::files::store(&app)?;
+    let mut response = Response::new(export::body(app.dependencies.reader.clone(), files, found.value));
     let headers = response.headers_mut();
     headers.insert(REVISION, found.revision.0.into());
     headers.insert(

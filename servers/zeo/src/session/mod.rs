@@ -12,6 +12,7 @@
 
 mod blobs;
 mod commit;
+mod loads;
 
 use crate::blobs::{Incoming, Outgoing};
 use crate::exception::PythonException;
@@ -24,7 +25,7 @@ use crate::{bytes, iteration::Iterators};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onward_node::{BoxFuture, Program};
-use onward_statemachine::objects::{Blob, Oid, Op, Tid};
+use onward_statemachine::objects::{Blob, Oid, Op, RevisionOf, Tid};
 use onward_statemachine::{Actor, Revision};
 use onward_zodb::{Encoding, Value};
 use std::collections::VecDeque;
@@ -82,6 +83,8 @@ enum Done {
     Begun(Value, Outgoing, Result<Option<::bytes::Bytes>, String>),
     /// The next piece, or the end.
     Piece(Value, Outgoing, Result<Option<::bytes::Bytes>, String>),
+    /// The data for a `loadBefore` has arrived.
+    Fetched(Value, RevisionOf, loads::Fetched),
     /// Any other answer.
     Answered(Value, Result<Value, PythonException>),
 }
@@ -360,6 +363,7 @@ impl Session {
             node: self.server.node,
             storage: storage.feed.storage,
             live: Arc::clone(&self.server.live),
+            files: Arc::clone(&self.server.files),
         }
     }
 
@@ -409,6 +413,7 @@ impl Session {
                 }
             }
             Done::Voted(id, voted) => self.voted(id, voted),
+            Done::Fetched(id, wanted, fetched) => self.fetched(id, wanted, fetched),
             Done::Taken => {}
             Done::Kept(BlobOf { oid, read, data }, kept) => {
                 if let Some(open) = &mut self.transaction {

@@ -1,17 +1,19 @@
-//! Backups in a bucket: uploaded in parts, an object once all of them are there.
+//! A client for S3-compatible object stores, shared by backups and offloading.
 //!
 //! Requests are signed in their headers. No URL and no log line has the credentials, not even if the store repeats them in its
 //! answers. Certificates are those of the system. An upload that a crash cuts off makes no object, and the store deletes its
 //! parts by its own rule for unfinished uploads.
 
+mod config;
+mod credentials;
 #[cfg(test)]
 mod tests;
 mod transport;
 
-use crate::credentials::Credentials;
-use crate::destination::Name;
-use crate::{PIECE_TIMEOUT, config};
 use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+pub use config::Config;
+use credentials::Credentials;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::list::{PaginatedListOptions, PaginatedListStore};
 use object_store::path::Path;
@@ -21,12 +23,12 @@ use object_store::{
 };
 use onward_node::Secrets;
 use std::fmt;
+use std::ops::Range;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 use transport::Transport;
-use uuid::Uuid;
 
 /// The size of a part: 10,000 of them, the most that an object has, are 80 GB.
 const PART_BYTES: usize = 8 << 20;
@@ -42,6 +44,8 @@ const MISSING: &str = "NoSuchBucket";
 const REFUSED: [&str; 2] = ["403 Forbidden", "401 Unauthorized"];
 /// The error codes for expired temporary credentials.
 const EXPIRED: [&str; 2] = ["ExpiredToken", "TokenRefreshRequired"];
+/// The error texts of a request that got no response.
+const UNREACHABLE: [&str; 2] = ["client error (Connect)", "the S3 request timed out"];
 /// The most characters shown of a store's error response.
 const SHOWN_CHARS: usize = 600;
 
@@ -50,7 +54,7 @@ const SHOWN_CHARS: usize = 600;
 struct Timeouts {
     /// How long a request may stand still.
     silence: Duration,
-    /// How long a request that a backup needs is tried again.
+    /// How long a request is retried.
     retry: Duration,
     /// How long a routine listing is retried: the next one comes soon, and errors should be reported soon.
     retry_look: Duration,
@@ -65,17 +69,25 @@ const TIMEOUTS: Timeouts = Timeouts {
     backoff: [Duration::from_secs(1), Duration::from_secs(15)],
 };
 
-// A backup whose sender gave up first would have been tried again for nothing.
-const _: () = assert!(
-    TIMEOUTS.retry.as_secs() + TIMEOUTS.backoff[1].as_secs() + TIMEOUTS.silence.as_secs()
-        < PIECE_TIMEOUT.as_secs()
-);
+/// The timeouts for reads that a client waits for.
+const INTERACTIVE: Timeouts = Timeouts {
+    silence: Duration::from_secs(5),
+    retry: Duration::from_secs(2),
+    retry_look: Duration::from_secs(2),
+    backoff: [Duration::from_millis(50), Duration::from_millis(500)],
+};
+
+/// The longest time that a failing request takes, including its retries.
+pub const RETRY_SECONDS_MAX: u64 =
+    TIMEOUTS.retry.as_secs() + TIMEOUTS.backoff[1].as_secs() + TIMEOUTS.silence.as_secs();
 
 /// A bucket, and the prefix of the names in it.
 pub struct Bucket {
     store: AmazonS3,
-    /// The client for routine listings.
+    /// The client for requests that the caller soon repeats anyway.
     looks: AmazonS3,
+    /// The client for reads, which fails within seconds.
+    interactive: AmazonS3,
     prefix: Path,
     place: Arc<BucketLabel>,
 }
@@ -96,21 +108,22 @@ pub struct Upload {
 }
 
 impl Bucket {
-    /// `secrets` is needed if the credentials are in a secret.
-    pub fn new(config: &config::S3, secrets: Option<Arc<dyn Secrets>>) -> Result<Bucket> {
+    /// Opens the bucket of the settings section with this name. `secrets` is needed if the credentials are in a secret.
+    pub fn new(section: &'static str, config: &Config, secrets: Option<Arc<dyn Secrets>>) -> Result<Bucket> {
         let credentials = match &config.credentials_secret {
-            None => Credentials::load(config.credentials_file.as_deref())?,
+            None => Credentials::load(section, config.credentials_file.as_deref())?,
             Some(name) => {
-                let secrets = secrets.context(
-                    "backup.s3.credentials_secret: this server has no sealing key to decrypt secrets",
-                )?;
-                Credentials::sealed(name.clone(), secrets)
+                let secrets = secrets.with_context(|| {
+                    format!("{section}.credentials_secret: this server has no sealing key to decrypt secrets")
+                })?;
+                Credentials::sealed(section, name.clone(), secrets)
             }
         };
         Bucket::with(config, credentials, TIMEOUTS)
     }
 
-    fn with(config: &config::S3, credentials: Credentials, timeouts: Timeouts) -> Result<Bucket> {
+    fn with(config: &Config, credentials: Credentials, timeouts: Timeouts) -> Result<Bucket> {
+        let section = credentials.section;
         let credentials = Arc::new(credentials);
         let endpoint = config.endpoint.trim_end_matches('/');
         let prefix = config.prefix.trim_matches('/');
@@ -119,8 +132,8 @@ impl Bucket {
             bucket: config.bucket.clone(),
             credentials: credentials.clone(),
         });
-        let transport = Transport::new(credentials, config.region.clone(), timeouts.silence);
-        let store = |retry_timeout| {
+        let store = |timeouts: Timeouts, retry_timeout| {
+            let transport = Transport::new(credentials.clone(), config.region.clone(), timeouts.silence);
             let [init_backoff, max_backoff] = timeouts.backoff;
             let retry = RetryConfig {
                 retry_timeout,
@@ -143,14 +156,15 @@ impl Bucket {
                 // Not every store deletes several at once.
                 .with_disable_bulk_delete(true)
                 .with_retry(retry)
-                .with_http_connector(transport.clone())
+                .with_http_connector(transport)
                 .build()
-                .context("backup.s3")
+                .context(section)
         };
         Ok(Bucket {
-            store: store(timeouts.retry)?,
-            looks: store(timeouts.retry_look)?,
-            prefix: Path::parse(prefix).context("backup.s3.prefix")?,
+            store: store(timeouts, timeouts.retry)?,
+            looks: store(timeouts, timeouts.retry_look)?,
+            interactive: store(INTERACTIVE, INTERACTIVE.retry)?,
+            prefix: Path::parse(prefix).with_context(|| format!("{section}.prefix"))?,
             place,
         })
     }
@@ -160,25 +174,52 @@ impl Bucket {
         parts.fold(self.prefix.clone(), |path, part| path.join(part))
     }
 
-    /// The backups of `cluster`. With `needed` the store is given the time that a request of a backup has.
-    pub async fn list(&self, cluster: Uuid, needed: bool) -> Result<Vec<Name>> {
-        let store = if needed { &self.store } else { &self.looks };
-        let begins = self.prefix.clone().join(Name::begin(cluster));
-        let paths = list(store, begins.as_ref()).await;
-        let paths = paths.map_err(|error| self.place.error(&*error))?;
-        Ok(paths
-            .iter()
-            .filter_map(|path| path.filename().and_then(Name::parse))
-            .collect())
+    pub fn url_of(&self, path: &str) -> String {
+        format!("{}/{path}", self.place.shown.trim_end_matches('/'))
     }
 
-    /// The names of the objects in a folder.
-    pub async fn names_in(&self, folder: &str) -> Result<Vec<String>> {
-        let begins = format!("{}/", self.path(folder));
-        let paths = list(&self.store, &begins).await;
+    /// The names of the top-level objects that start with `prefix`. Unless the result is `needed`, a failing request is
+    /// retried only briefly.
+    pub async fn names_with_prefix(&self, prefix: &str, needed: bool) -> Result<Vec<String>> {
+        let store = if needed { &self.store } else { &self.looks };
+        self.names(store, self.path(prefix).as_ref()).await
+    }
+
+    /// The names of the objects in a directory.
+    pub async fn names_in(&self, directory: &str) -> Result<Vec<String>> {
+        self.names(&self.store, &format!("{}/", self.path(directory)))
+            .await
+    }
+
+    async fn names(&self, store: &AmazonS3, begins: &str) -> Result<Vec<String>> {
+        let paths = list(store, begins).await;
         let paths = paths.map_err(|error| self.place.error(&*error))?;
         let names = paths.iter().filter_map(Path::filename);
         Ok(names.map(str::to_owned).collect())
+    }
+
+    /// Reads part of an object, at most 16 MiB; `None` if the object does not exist.
+    pub async fn read_range(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>> {
+        let expected = range.end - range.start;
+        match self.interactive.get_range(&self.path(path), range).await {
+            Ok(bytes) => {
+                ensure!(
+                    bytes.len() as u64 == expected,
+                    "{self}: object {path} is truncated"
+                );
+                Ok(Some(bytes))
+            }
+            Err(error @ object_store::Error::NotFound { .. }) if !causes(&error).contains(MISSING) => {
+                Ok(None)
+            }
+            Err(error) => Err(self.place.error(&error)),
+        }
+    }
+
+    /// Uploads an object in a single request.
+    pub async fn put(&self, path: &str, bytes: Bytes) -> Result<()> {
+        let put = self.looks.put(&self.path(path), bytes.into()).await;
+        put.map(drop).map_err(|error| self.place.error(&error))
     }
 
     pub async fn read(&self, path: &str) -> Result<Option<Vec<u8>>> {
@@ -232,7 +273,7 @@ async fn list(store: &AmazonS3, begins: &str) -> Result<Vec<Path>> {
         );
         page_token = next;
     }
-    anyhow::bail!("the S3 backup listing is too long (maximum {PAGES_MAX} pages)")
+    anyhow::bail!("the S3 listing is too long (maximum {PAGES_MAX} pages)")
 }
 
 impl fmt::Display for Bucket {
@@ -253,11 +294,14 @@ impl BucketLabel {
              needed): "
                 .to_owned()
         } else if has(&REFUSED) {
+            self.credentials.expire();
             format!(
                 "access to bucket `{}` was denied (check the bucket name, the credentials and their \
                  permissions): ",
                 self.bucket
             )
+        } else if has(&UNREACHABLE) {
+            "the S3 server is unreachable: ".to_owned()
         } else {
             String::new()
         };

@@ -1,7 +1,6 @@
 //! Against small stores that misbehave as real ones do.
 
 use super::*;
-use crate::config::S3;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use md5::{Digest, Md5};
@@ -11,7 +10,7 @@ use tempfile::NamedTempFile;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-const CLUSTER: Uuid = Uuid::from_u128(7);
+const PREFIX: &str = "onward-7-";
 /// So short that a test does not wait, and so long that a store that answers is in time.
 const SHORT: Timeouts = Timeouts {
     silence: Duration::from_millis(700),
@@ -101,7 +100,7 @@ impl Store {
     }
 
     fn bucket(&self, timeouts: Timeouts) -> Bucket {
-        let config = S3 {
+        let config = Config {
             endpoint: self.endpoint.clone(),
             bucket: "backups".to_owned(),
             prefix: "north".to_owned(),
@@ -109,7 +108,8 @@ impl Store {
             credentials_file: Some(self.credentials.path().to_owned()),
             credentials_secret: None,
         };
-        let credentials = Credentials::load(config.credentials_file.as_deref()).expect("good ones");
+        let credentials =
+            Credentials::load("backup.s3", config.credentials_file.as_deref()).expect("good ones");
         Bucket::with(&config, credentials, timeouts).expect("a bucket")
     }
 
@@ -213,12 +213,8 @@ fn error(status: u16, code: &str) -> Option<Reply> {
     ))
 }
 
-fn name(revision: u64) -> Name {
-    Name {
-        taken_at_ms: 1_700_000_000_000,
-        revision,
-        cluster: CLUSTER,
-    }
+fn name(revision: u64) -> String {
+    format!("{PREFIX}r{revision}.backup")
 }
 
 fn key(revision: u64) -> String {
@@ -226,7 +222,7 @@ fn key(revision: u64) -> String {
 }
 
 async fn store(bucket: &Bucket, bytes: usize) -> Result<()> {
-    let mut upload = bucket.begin(&name(5).to_string()).await?;
+    let mut upload = bucket.begin(&name(5)).await?;
     for piece in vec![7; bytes].chunks(1 << 20) {
         upload.write(piece.to_owned()).await?;
     }
@@ -237,7 +233,10 @@ async fn store(bucket: &Bucket, bytes: usize) -> Result<()> {
 async fn an_answer_that_stalls_is_asked_for_again_and_ends_with_the_time() {
     let once = |before, _: &RecordedRequest| (before == 0).then_some(Reply::Stalled("<ListBucketResult><C"));
     let (server, bucket) = Store::start(&[&key(5)], once).await;
-    assert_eq!(bucket.list(CLUSTER, false).await.expect("a list"), [name(5)]);
+    assert_eq!(
+        bucket.names_with_prefix(PREFIX, false).await.expect("a list"),
+        [name(5)]
+    );
     assert!(server.count() >= 2);
 
     let (server, _) = Store::start(&[], |_, _: &RecordedRequest| Some(Reply::Stalled(""))).await;
@@ -247,7 +246,7 @@ async fn an_answer_that_stalls_is_asked_for_again_and_ends_with_the_time() {
         ..SHORT
     });
     let error = bucket
-        .list(CLUSTER, true)
+        .names_with_prefix(PREFIX, true)
         .await
         .expect_err("no answer")
         .to_string();
@@ -283,24 +282,34 @@ async fn parts_carry_the_checksum_that_every_store_takes() {
     let (server, bucket) = Store::start(&[], lock).await;
     store(&bucket, PART_BYTES + 10).await.expect("stored");
     assert_eq!(server.count(), 4, "two parts");
-    assert_eq!(bucket.list(CLUSTER, false).await.expect("a list"), [name(5)]);
+    assert_eq!(
+        bucket.names_with_prefix(PREFIX, false).await.expect("a list"),
+        [name(5)]
+    );
 }
 
 #[tokio::test]
 async fn only_what_lies_where_backups_go_is_looked_at() {
     let copy = format!("north/archive/{}", name(4));
-    let below = format!("north/{}{}", Name::begin(CLUSTER), "x//y");
+    let below = format!("north/{PREFIX}x//y");
     let foreign = "north/onward-00000000-0000-0000-0000-000000000008-1-r1.backup";
     let keys = [&key(5), "north//x", "north/../y", &copy, &below, foreign];
     let (_, bucket) = Store::start(&keys, |_, _: &RecordedRequest| None).await;
-    assert_eq!(bucket.list(CLUSTER, true).await.expect("a list"), [name(5)]);
+    assert_eq!(
+        bucket.names_with_prefix(PREFIX, true).await.expect("a list"),
+        [name(5)]
+    );
 
     let endless = "<ListBucketResult><NextContinuationToken>t</NextContinuationToken></ListBucketResult>";
     let (_, bucket) = Store::start(&[], move |_, _: &RecordedRequest| {
         Some(Reply::Whole(200, endless.to_owned()))
     })
     .await;
-    let error = bucket.list(CLUSTER, true).await.expect_err("endless").to_string();
+    let error = bucket
+        .names_with_prefix(PREFIX, true)
+        .await
+        .expect_err("endless")
+        .to_string();
     assert!(error.contains("the same page of results twice"), "{error}");
 }
 
@@ -309,14 +318,11 @@ async fn backups_are_deleted_one_by_one() {
     let single =
         |_, asked: &RecordedRequest| asked.is("POST", "delete").then(|| error(400, "NotImplemented"))?;
     let (server, bucket) = Store::start(&[&key(5), &key(6)], single).await;
-    bucket.delete(&name(5).to_string()).await.expect("deleted");
+    bucket.delete(&name(5)).await.expect("deleted");
     assert_eq!(*server.keys.lock().expect("a lock"), BTreeSet::from([key(6)]));
 
     let (_, bucket) = Store::start(&[], |_, _: &RecordedRequest| error(404, "NoSuchKey")).await;
-    bucket
-        .delete(&name(5).to_string())
-        .await
-        .expect("what is gone is deleted");
+    bucket.delete(&name(5)).await.expect("what is gone is deleted");
 }
 
 #[tokio::test]

@@ -1,7 +1,7 @@
 //! Requests to a store: with a checksum of what they carry, signed anew each time they are tried, and answered whole
 //! within a time limit or not at all.
 //!
-//! Answers are small here, since nothing is downloaded. So each is taken in whole before the retries of `object_store`
+//! Responses are small, because objects are downloaded by range. So each is taken in whole before the retries of `object_store`
 //! see it: one that stalls or breaks off in the middle is then tried again like one that never came.
 
 use crate::credentials::{Credentials, Keys};

@@ -25,6 +25,8 @@ pub struct Keys {
 
 /// Where the keys come from.
 pub struct Credentials {
+    /// The settings section that configures them, such as `backup.s3`.
+    pub section: &'static str,
     source: Source,
     /// Recently read secrets, kept so that they can be redacted.
     hidden: Mutex<Vec<String>>,
@@ -37,7 +39,7 @@ enum Source {
     Secret {
         name: String,
         secrets: Arc<dyn Secrets>,
-        /// The keys last read, and when: a backup takes many requests.
+        /// The cached keys, and when to read the secret again. Each read adds an entry to the log.
         last: Mutex<Option<(Instant, Keys)>>,
     },
     /// The keys from the environment at the node's start.
@@ -46,30 +48,33 @@ enum Source {
 
 /// How long the keys from a secret are cached.
 const SECRET_LIFE: Duration = Duration::from_secs(300);
+/// The same after the store has rejected the keys, or the secret could not be read.
+const SECRET_RETRY: Duration = Duration::from_secs(10);
 
 impl Credentials {
     /// Loads the keys from the file, or without one from the environment. Fails at once if they are invalid.
-    pub fn load(file: Option<&Path>) -> Result<Credentials> {
+    pub fn load(section: &'static str, file: Option<&Path>) -> Result<Credentials> {
         let (source, keys) = match file {
-            Some(path) => (Source::File(path.to_owned()), Keys::read(path)?),
+            Some(path) => (Source::File(path.to_owned()), Keys::read(section, path)?),
             None => {
-                let keys = Keys::of_environment()?;
+                let keys = Keys::of_environment(section)?;
                 (Source::Environment(keys.clone()), keys)
             }
         };
-        let credentials = Credentials::new(source);
+        let credentials = Credentials::new(section, source);
         credentials.note(&keys);
         Ok(credentials)
     }
 
     /// From a secret, which is read when it is needed.
-    pub fn sealed(name: String, secrets: Arc<dyn Secrets>) -> Credentials {
+    pub fn sealed(section: &'static str, name: String, secrets: Arc<dyn Secrets>) -> Credentials {
         let last = Mutex::default();
-        Credentials::new(Source::Secret { name, secrets, last })
+        Credentials::new(section, Source::Secret { name, secrets, last })
     }
 
-    fn new(source: Source) -> Credentials {
+    fn new(section: &'static str, source: Source) -> Credentials {
         Credentials {
+            section,
             source,
             hidden: Mutex::default(),
         }
@@ -77,30 +82,48 @@ impl Credentials {
 
     /// The current keys.
     pub async fn current(&self) -> Result<Keys> {
+        let section = self.section;
         let keys = match &self.source {
             Source::Environment(keys) => return Ok(keys.clone()),
             Source::File(path) => {
                 let path = path.clone();
-                tokio::task::spawn_blocking(move || Keys::read(&path)).await??
+                tokio::task::spawn_blocking(move || Keys::read(section, &path)).await??
             }
             Source::Secret { name, secrets, last } => {
                 let lock = || last.lock().unwrap_or_else(PoisonError::into_inner);
-                if let Some((read, keys)) = &*lock()
-                    && read.elapsed() < SECRET_LIFE
+                if let Some((expires, keys)) = &*lock()
+                    && Instant::now() < *expires
                 {
                     return Ok(keys.clone());
                 }
-                let named = format!("backup.s3.credentials_secret `{name}`");
-                let read = secrets.read(vec![name.clone()], "backups".to_owned()).await;
-                let mut read = read.map_err(|error| anyhow!("{named}: {error}"))?;
+                let named = format!("{section}.credentials_secret `{name}`");
+                let mut read = match secrets.read(vec![name.clone()], section.to_owned()).await {
+                    Ok(read) => read,
+                    // Reading a secret requires a leader, but the bucket should stay readable without one.
+                    Err(error) => {
+                        let mut last = lock();
+                        let (expires, keys) = last.as_mut().ok_or_else(|| anyhow!("{named}: {error}"))?;
+                        *expires = Instant::now() + SECRET_RETRY;
+                        return Ok(keys.clone());
+                    }
+                };
                 let text = read.remove(name).and_then(Unsealed::into_text);
                 let keys = Keys::parse(&text.unwrap_or_default(), &named)?;
-                *lock() = Some((Instant::now(), keys.clone()));
+                *lock() = Some((Instant::now() + SECRET_LIFE, keys.clone()));
                 keys
             }
         };
         self.note(&keys);
         Ok(keys)
+    }
+
+    /// Reads the keys again soon, because the store has rejected them.
+    pub fn expire(&self) {
+        if let Source::Secret { last, .. } = &self.source
+            && let Some((expires, _)) = &mut *last.lock().unwrap_or_else(PoisonError::into_inner)
+        {
+            *expires = (*expires).min(Instant::now() + SECRET_RETRY);
+        }
     }
 
     fn note(&self, keys: &Keys) {
@@ -136,11 +159,11 @@ impl fmt::Debug for Credentials {
 }
 
 impl Keys {
-    fn of_environment() -> Result<Keys> {
+    fn of_environment(section: &str) -> Result<Keys> {
         let variable = |name: &str| {
             std::env::var(name).with_context(|| {
                 format!(
-                    "backup.s3: missing credentials; set the environment variable {name} or configure \
+                    "{section}: missing credentials; set the environment variable {name} or configure \
                      credentials_file"
                 )
             })
@@ -150,11 +173,13 @@ impl Keys {
             secret_access_key: variable("AWS_SECRET_ACCESS_KEY")?,
             session_token: std::env::var("AWS_SESSION_TOKEN").ok(),
         };
-        keys.checked("backup.s3: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY or AWS_SESSION_TOKEN")
+        keys.checked(&format!(
+            "{section}: AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY or AWS_SESSION_TOKEN"
+        ))
     }
 
-    fn read(path: &Path) -> Result<Keys> {
-        let named = || format!("backup.s3.credentials_file {}", path.display());
+    fn read(section: &str, path: &Path) -> Result<Keys> {
+        let named = || format!("{section}.credentials_file {}", path.display());
         let mode = std::fs::metadata(path).with_context(named)?.mode();
         ensure!(
             mode & 0o077 == 0,
@@ -212,7 +237,11 @@ mod tests {
     fn credentials_are_for_nobody_else_and_never_shown() {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("s3.toml");
-        let refused = || Credentials::load(Some(&path)).expect_err("refused").to_string();
+        let refused = || {
+            Credentials::load("backup.s3", Some(&path))
+                .expect_err("refused")
+                .to_string()
+        };
         write(&path, "access_key_id = 'id'\nsecret_access_key = 'hush'\n");
         std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).expect("a mode");
         assert!(refused().contains("chmod 600"), "{}", refused());
@@ -231,7 +260,7 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let path = dir.path().join("s3.toml");
         write(&path, "access_key_id = 'one'\nsecret_access_key = 'hush'\n");
-        let credentials = Credentials::load(Some(&path)).expect("good ones");
+        let credentials = Credentials::load("backup.s3", Some(&path)).expect("good ones");
         assert_eq!(
             credentials.current().await.expect("good ones").session_token,
             None

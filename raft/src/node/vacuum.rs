@@ -1,0 +1,48 @@
+//! Frees the disk space of offloaded ZODB data. RocksDB, the newest snapshot and the Raft log would all keep that data
+//! until enough new writes had displaced it.
+
+use crate::node::core::NodeCore;
+use crate::platform::runtime::blocking;
+use onward_node::Proposal;
+use onward_statemachine::objects::segments::bytes_moved;
+use onward_statemachine::{Actor, Command, history, system};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// How long the proposal before the snapshot may take.
+const PROPOSE_MS: u64 = 5000;
+
+impl NodeCore {
+    pub(crate) async fn vacuum(self: &Arc<Self>) {
+        // The rows are deleted twice: from the current state, and later from the base.
+        let deleted = self
+            .state
+            .read(|view| Ok(bytes_moved(view)? + bytes_moved(&history::Base(view))?));
+        if deleted == 0 {
+            return;
+        }
+        let own = self.disk_space.own();
+        let free_bytes = own.map_or(u64::MAX, |own| {
+            own.free_bytes.saturating_sub(own.reserve_bytes / 2)
+        });
+        let state = self.state.clone();
+        match blocking(move || state.vacuum(deleted, free_bytes))
+            .await
+            .flatten()
+        {
+            Ok(true) => tracing::info!("freed the disk space of offloaded ZODB data"),
+            Ok(false) => return,
+            Err(error) => return tracing::warn!(%error, "cannot free the disk space of offloaded ZODB data"),
+        }
+        self.disk_space.vacuumed_at.store(self.state.applied().0, Relaxed);
+        // A snapshot replaces the previous one only if an entry was applied in between.
+        let mark = Command::System(system::Command::MarkState { agreed: None });
+        let proposal = Proposal::new(Actor::new("raft:vacuum"), mark);
+        if let Err(error) = self.propose_timed(proposal, PROPOSE_MS).await {
+            tracing::debug!(%error, "cannot append an entry before the snapshot");
+        }
+        if let Err(error) = self.raft.trigger().snapshot().await {
+            tracing::debug!(%error, "cannot trigger a snapshot");
+        }
+    }
+}
