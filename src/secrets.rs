@@ -124,6 +124,10 @@ mod tests {
             endpoint = "https://s3.example"
             bucket = "b"
             credentials_secret = "store"
+            [offload.s3]
+            endpoint = "https://s3.example"
+            bucket = "o"
+            credentials_secret = "offload"
         "#;
         let catalog = onward_node::settings::OF_THE_SITE.iter();
         let of_secrets = catalog.filter(|setting| setting.name.ends_with("_secret"));
@@ -139,6 +143,7 @@ mod tests {
             "deploy-key",
             "git",
             "netbox",
+            "offload",
             "registries",
             "sso",
             "store",

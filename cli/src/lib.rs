@@ -124,7 +124,7 @@ commands! {
         ])]
         Object(objects::Command) => objects::run,
         /// Show the files and ZODB data that are offloaded to S3
-        #[command(subcommand, after_help = examples!["offload status", "settings explain offload"])]
+        #[command(subcommand, after_help = examples!["offload status", "offload status -o json"])]
         Offload(files::offload::Command) => files::offload::run,
         /// Create, configure, start, stop and inspect apps
         #[command(subcommand, visible_alias = "apps", after_help = examples!["app list", "app get hello"])]

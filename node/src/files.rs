@@ -116,7 +116,8 @@ pub struct OffloadStatus {
     /// The URL of the cluster's directory in the bucket, if a bucket is configured.
     pub location: Option<String>,
     pub recall: bool,
-    /// Why the last check of the bucket failed.
+    pub after_s: u64,
+    /// Why the bucket, or some of its objects, cannot be read.
     pub error: Option<String>,
     pub cache_bytes: u64,
     pub cache_bytes_max: u64,

@@ -39,7 +39,7 @@ impl Config {
             .find_map(|scheme| self.endpoint.strip_prefix(scheme));
         ensure!(
             host.is_some_and(|host| !host.is_empty() && !host.contains('@')),
-            "{section}.endpoint: must be http://HOST or https://HOST, without credentials"
+            "{section}.endpoint: must be a URL that starts with http:// or https://, without credentials"
         );
         ensure!(
             !self.bucket.is_empty(),

@@ -7,7 +7,6 @@ use std::fmt;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
 
 /// The most secrets that are remembered to be hidden: those of many renewals, since errors show the newest only.
 const HIDDEN_MAX: usize = 30;
@@ -39,17 +38,12 @@ enum Source {
     Secret {
         name: String,
         secrets: Arc<dyn Secrets>,
-        /// The cached keys, and when to read the secret again. Each read adds an entry to the log.
-        last: Mutex<Option<(Instant, Keys)>>,
+        /// The value that was read last. Each read adds an entry to the log, so a secret is read only when it has changed.
+        last: tokio::sync::Mutex<Option<Unsealed>>,
     },
     /// The keys from the environment at the node's start.
     Environment(Keys),
 }
-
-/// How long the keys from a secret are cached.
-const SECRET_LIFE: Duration = Duration::from_secs(300);
-/// The same after the store has rejected the keys, or the secret could not be read.
-const SECRET_RETRY: Duration = Duration::from_secs(10);
 
 impl Credentials {
     /// Loads the keys from the file, or without one from the environment. Fails at once if they are invalid.
@@ -68,7 +62,7 @@ impl Credentials {
 
     /// From a secret, which is read when it is needed.
     pub fn sealed(section: &'static str, name: String, secrets: Arc<dyn Secrets>) -> Credentials {
-        let last = Mutex::default();
+        let last = tokio::sync::Mutex::default();
         Credentials::new(section, Source::Secret { name, secrets, last })
     }
 
@@ -90,40 +84,21 @@ impl Credentials {
                 tokio::task::spawn_blocking(move || Keys::read(section, &path)).await??
             }
             Source::Secret { name, secrets, last } => {
-                let lock = || last.lock().unwrap_or_else(PoisonError::into_inner);
-                if let Some((expires, keys)) = &*lock()
-                    && Instant::now() < *expires
-                {
-                    return Ok(keys.clone());
-                }
                 let named = format!("{section}.credentials_secret `{name}`");
-                let mut read = match secrets.read(vec![name.clone()], section.to_owned()).await {
-                    Ok(read) => read,
-                    // Reading a secret requires a leader, but the bucket should stay readable without one.
-                    Err(error) => {
-                        let mut last = lock();
-                        let (expires, keys) = last.as_mut().ok_or_else(|| anyhow!("{named}: {error}"))?;
-                        *expires = Instant::now() + SECRET_RETRY;
-                        return Ok(keys.clone());
-                    }
-                };
-                let text = read.remove(name).and_then(Unsealed::into_text);
-                let keys = Keys::parse(&text.unwrap_or_default(), &named)?;
-                *lock() = Some((Instant::now() + SECRET_LIFE, keys.clone()));
-                keys
+                let current = secrets.own(name).map_err(|error| anyhow!("{named}: {error}"))?;
+                let mut last = last.lock().await;
+                if last.as_ref() != Some(&current) {
+                    let read = secrets.read(vec![name.clone()], section.to_owned()).await;
+                    *last = read.map_err(|error| anyhow!("{named}: {error}"))?.remove(name);
+                }
+                Keys::parse(
+                    &last.clone().and_then(Unsealed::into_text).unwrap_or_default(),
+                    &named,
+                )?
             }
         };
         self.note(&keys);
         Ok(keys)
-    }
-
-    /// Reads the keys again soon, because the store has rejected them.
-    pub fn expire(&self) {
-        if let Source::Secret { last, .. } = &self.source
-            && let Some((expires, _)) = &mut *last.lock().unwrap_or_else(PoisonError::into_inner)
-        {
-            *expires = (*expires).min(Instant::now() + SECRET_RETRY);
-        }
     }
 
     fn note(&self, keys: &Keys) {

@@ -44,6 +44,10 @@ const MISSING: &str = "NoSuchBucket";
 const REFUSED: [&str; 2] = ["403 Forbidden", "401 Unauthorized"];
 /// The error codes for expired temporary credentials.
 const EXPIRED: [&str; 2] = ["ExpiredToken", "TokenRefreshRequired"];
+/// The error code for a request that was signed for another region.
+const WRONG_REGION: &str = "AuthorizationHeaderMalformed";
+/// The status for a range beyond the end of an object.
+const OUT_OF_RANGE: &str = "416 Range Not Satisfiable";
 /// The error texts of a request that got no response.
 const UNREACHABLE: [&str; 2] = ["client error (Connect)", "the S3 request timed out"];
 /// The most characters shown of a store's error response.
@@ -198,17 +202,12 @@ impl Bucket {
         Ok(names.map(str::to_owned).collect())
     }
 
-    /// Reads part of an object, at most 16 MiB; `None` if the object does not exist.
+    /// Reads part of an object, at most 16 MiB; `None` if the object does not exist or is too short.
     pub async fn read_range(&self, path: &str, range: Range<u64>) -> Result<Option<Bytes>> {
         let expected = range.end - range.start;
         match self.interactive.get_range(&self.path(path), range).await {
-            Ok(bytes) => {
-                ensure!(
-                    bytes.len() as u64 == expected,
-                    "{self}: object {path} is truncated"
-                );
-                Ok(Some(bytes))
-            }
+            Ok(bytes) => Ok(Some(bytes).filter(|bytes| bytes.len() as u64 == expected)),
+            Err(error) if causes(&error).contains(OUT_OF_RANGE) => Ok(None),
             Err(error @ object_store::Error::NotFound { .. }) if !causes(&error).contains(MISSING) => {
                 Ok(None)
             }
@@ -293,8 +292,12 @@ impl BucketLabel {
             "the session token has expired (write new credentials to `credentials_file`; no restart is \
              needed): "
                 .to_owned()
+        } else if has(&[WRONG_REGION]) {
+            format!(
+                "the region is wrong (check `{}.region`): ",
+                self.credentials.section
+            )
         } else if has(&REFUSED) {
-            self.credentials.expire();
             format!(
                 "access to bucket `{}` was denied (check the bucket name, the credentials and their \
                  permissions): ",
@@ -305,7 +308,7 @@ impl BucketLabel {
         } else {
             String::new()
         };
-        let said = self.clean(&text);
+        let said = self.clean(without_retry_details(&text));
         anyhow::anyhow!("{}: {remedy}{said}", self.shown)
     }
 
@@ -318,6 +321,14 @@ impl BucketLabel {
             None => text,
         }
     }
+}
+
+/// Removes the request's URL and retry statistics, which `object_store` puts before the cause.
+fn without_retry_details(text: &str) -> &str {
+    let cause = text
+        .split_once("Error performing ")
+        .and_then(|(_, rest)| rest.split_once(" - "));
+    cause.map_or(text, |(_, cause)| cause.trim_start_matches("HTTP error: "))
 }
 
 /// An error with its causes; most show theirs themselves, which are not shown twice.

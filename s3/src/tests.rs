@@ -376,6 +376,10 @@ async fn errors_name_the_bucket_and_what_to_do_and_no_credentials() {
             answered("400 Bad Request", "ExpiredToken"),
             "the session token has expired",
         ),
+        (
+            answered("400 Bad Request", "AuthorizationHeaderMalformed"),
+            "the region is wrong (check `backup.s3.region`)",
+        ),
     ] {
         let error = bucket.place.error(&error).to_string();
         let begins = format!("{}/backups/north: {remedy}", server.endpoint);

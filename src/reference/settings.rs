@@ -25,7 +25,7 @@ const GROUPS: [(&str, &[&str]); 10] = [
     ("DNS", &["dns"]),
     ("etcd API", &["etcd"]),
     ("ZODB", &["zeo"]),
-    ("Files and backups", &["files", "backup"]),
+    ("Files and backups", &["files", "offload", "backup"]),
     ("Raft and upgrades", &["peer", "upgrade"]),
 ];
 

@@ -36,7 +36,10 @@ const GROUPS: [(&str, &[&str]); 13] = [
     ("Agents", &["agent", "node_pool_"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
-    ("Files and backups", &["files_", "backup", "raft_backups_"]),
+    (
+        "Files and backups",
+        &["files_", "offload_", "backup", "raft_backups_"],
+    ),
     ("etcd API", &["etcd_"]),
     ("ZODB", &["objects_"]),
     ("HTTP API", &["http_", "refused_sign_ins_"]),

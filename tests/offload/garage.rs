@@ -18,13 +18,18 @@ pub struct Garage {
 
 impl Garage {
     pub fn start(bucket: &str) -> Garage {
-        let installed = Command::new("scripts/install-test-garage").output().unwrap();
+        let installed = Command::new("scripts/install-test-garage")
+            .output()
+            .expect("the program runs");
         assert!(installed.status.success(), "{installed:?}");
         let mut garage = Garage {
-            program: String::from_utf8(installed.stdout).unwrap().trim().to_owned(),
+            program: String::from_utf8(installed.stdout)
+                .expect("UTF-8")
+                .trim()
+                .to_owned(),
             servers: [None, None, None],
             addresses: free_ports(),
-            dir: tempfile::tempdir().unwrap(),
+            dir: tempfile::tempdir().expect("a directory"),
         };
         for (number, rpc) in free_ports::<3>().into_iter().enumerate() {
             let data = garage.dir.path().join(number.to_string());
@@ -34,12 +39,12 @@ impl Garage {
                  db_engine = 'sqlite'\nreplication_factor = 3\nrpc_bind_addr = '{rpc}'\nrpc_public_addr = '{rpc}'\n\
                  rpc_secret = '{SECRET}'\n[s3_api]\ns3_region = 'garage'\napi_bind_addr = '{s3}'\n"
             );
-            std::fs::write(garage.config(number), config).unwrap();
+            std::fs::write(garage.config(number), config).expect("a writable file");
             garage.revive(number);
         }
         for number in 0..3 {
-            let node = String::from_utf8(garage.run(number, &["node", "id", "-q"]).stdout).unwrap();
-            let (id, _) = node.split_once('@').unwrap();
+            let node = String::from_utf8(garage.run(number, &["node", "id", "-q"]).stdout).expect("UTF-8");
+            let (id, _) = node.split_once('@').expect("a separator");
             if number > 0 {
                 garage.ok(&["node", "connect", node.trim()]);
             }
@@ -76,7 +81,10 @@ impl Garage {
     }
 
     fn run(&self, number: usize, arguments: &[&str]) -> Output {
-        self.command(number).args(arguments).output().unwrap()
+        self.command(number)
+            .args(arguments)
+            .output()
+            .expect("the program runs")
     }
 
     /// Runs a command on the first server, with retries while the servers find each other.
@@ -85,7 +93,7 @@ impl Garage {
     }
 
     pub fn kill(&mut self, number: usize) {
-        self.servers[number].take().unwrap().kill();
+        self.servers[number].take().expect("a running server").kill();
     }
 
     pub fn revive(&mut self, number: usize) {
@@ -95,7 +103,7 @@ impl Garage {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn();
-        self.servers[number] = Some(Process::of(child.unwrap()));
+        self.servers[number] = Some(Process::of(child.expect("Garage starts")));
         eventually("Garage runs", || self.run(number, &["status"]).status.success());
     }
 }

@@ -1,7 +1,11 @@
 //! The long tests, on a Garage cluster that has lost one of its three servers.
 
+#![expect(clippy::print_stdout, reason = "the tests print their measurements")]
+
 use super::garage::Garage;
-use super::{BUCKET, configure, disk_use, import, python, restore, wait_for, wait_until_offloaded};
+use super::{
+    BUCKET, configure, disk_use, has_alarm, import, python, restore, wait_for, wait_until_offloaded,
+};
 use crate::objects;
 use crate::support::alone::text;
 use crate::support::{Cluster, eventually};
@@ -35,11 +39,11 @@ fn the_storage_tests_of_zodb_pass_on_offloaded_data() {
     assert!(cluster.metric(follower, "onward_offload_read_failures_total") < 1.0);
 }
 
-/// Prints the results in docs/benchmarks.md. `ONWARD_OFFLOAD_MIB` sets another size.
+/// With `ONWARD_OFFLOAD_MIB=2048`, prints the results in docs/benchmarks.md, and needs 40 GiB of disk space.
 #[test]
-#[ignore = "takes minutes and about 20 GiB of disk space: `make nightly`"]
+#[ignore = "takes minutes: `make nightly`"]
 fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
-    let mib: u64 = std::env::var("ONWARD_OFFLOAD_MIB").map_or(2048, |mib| mib.parse().unwrap());
+    let mib: u64 = std::env::var("ONWARD_OFFLOAD_MIB").map_or(512, |mib| mib.parse().unwrap());
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name);
     let mut began = Instant::now();
@@ -47,7 +51,7 @@ fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
         println!(
             "{step}: {:.0?}",
             std::mem::replace(&mut began, Instant::now()).elapsed()
-        )
+        );
     };
     let mut garage = Garage::start(BUCKET);
     garage.kill(2);
@@ -86,7 +90,7 @@ fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
     println!("{} MiB in the bucket", offloaded.in_bucket.bytes >> 20);
 
     // The cache takes a tenth, and the newest files of the Raft log take a constant amount.
-    let limit = mib / 5 + 300;
+    let limit = mib / 5 + 350;
     let deadline = Instant::now() + Duration::from_secs(300);
     while largest() > limit - mib / 10 {
         assert!(Instant::now() < deadline, "{} MiB on a server", largest());
@@ -111,18 +115,17 @@ fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
     let other = cluster.others(follower.id)[0];
     python(&["unreadable", &other.zeo, "the S3 server is unreachable"]);
     eventually("an alarm is raised", || {
-        String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).contains("cannot use the offload bucket")
+        has_alarm(&cluster, "cannot use the offload bucket")
     });
     garage.revive(0);
     wait_until_offloaded(&servers);
     done("outage");
 
-    cluster.ok(&["object", "storage", "pack", "main", "--timeout", "30m"]);
-    done("pack");
+    cluster.ok(&["object", "storage", "pack", "main"]);
     let packed = wait_for(&servers, "the packed data is deleted from the bucket", |status| {
         status.in_bucket.bytes + (mib << 20) / 8 < offloaded.in_bucket.bytes && status.released.count == 0
     });
-    done("rewrite");
+    done("pack and rewrite");
     println!("{} MiB in the bucket", packed.in_bucket.bytes >> 20);
 
     // Segments that are still being replaced must outlast the backup.

@@ -6,7 +6,7 @@ mod large;
 use crate::objects;
 use crate::support::alone::{self, text};
 use crate::support::moto::Moto;
-use crate::support::{Cluster, Process, eventually, free_ports};
+use crate::support::{Cluster, ONWARD, Process, command, eventually, free_ports};
 use onward_api::wire::offload::Offload;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -21,8 +21,8 @@ fn configure(cluster: &Cluster, credentials: &Path, endpoint: &str, cache_mib: u
         garage::KEY_ID,
         garage::SECRET
     );
-    std::fs::write(credentials, keys).unwrap();
-    std::fs::set_permissions(credentials, std::fs::Permissions::from_mode(0o600)).unwrap();
+    std::fs::write(credentials, keys).expect("a writable file");
+    std::fs::set_permissions(credentials, std::fs::Permissions::from_mode(0o600)).expect("a writable file");
     cluster.ok(&[
         "settings",
         "set",
@@ -43,7 +43,11 @@ fn python(arguments: &[&str]) -> String {
 
 fn status(server: &str) -> Option<Offload> {
     let (status, is_ok) = alone::json(&["offload", "status", "--server", server]);
-    is_ok.then(|| serde_json::from_value(status).unwrap())
+    is_ok.then(|| serde_json::from_value(status).expect("a status"))
+}
+
+fn has_alarm(cluster: &Cluster, text: &str) -> bool {
+    String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).contains(text)
 }
 
 /// Waits for as long as the cluster's status keeps changing.
@@ -89,16 +93,22 @@ fn disk_use(dir: &Path) -> u64 {
         .arg("-sk")
         .arg(dir)
         .output()
-        .unwrap();
-    let output = String::from_utf8(output.stdout).unwrap();
-    output.split_whitespace().next().unwrap().parse::<u64>().unwrap() << 10
+        .expect("the program runs");
+    let output = String::from_utf8(output.stdout).expect("UTF-8");
+    output
+        .split_whitespace()
+        .next()
+        .expect("a size")
+        .parse::<u64>()
+        .expect("a number")
+        << 10
 }
 
 fn local_files(cluster: &Cluster) -> usize {
     let count = |node: &crate::support::Node| {
-        let entries = std::fs::read_dir(node.dir.join("data/files")).unwrap();
+        let entries = std::fs::read_dir(node.dir.join("data/files")).expect("a directory");
         entries
-            .filter(|entry| entry.as_ref().unwrap().path().is_file())
+            .filter(|entry| entry.as_ref().expect("an entry").path().is_file())
             .count()
     };
     cluster.nodes.iter().map(count).sum()
@@ -111,7 +121,7 @@ fn restore(backup: &Path, data_dir: &Path, flags: &[&str]) -> (Process, String, 
     assert!(restored.status.success(), "{restored:?}");
     let [zeo] = free_ports();
     let config = data_dir.with_extension("toml");
-    std::fs::write(&config, format!("[zeo]\nlisten = '{zeo}'\n")).unwrap();
+    std::fs::write(&config, format!("[zeo]\nlisten = '{zeo}'\n")).expect("a writable file");
     let (server, [http, ..]) = alone::serve(
         data_dir,
         &data_dir.with_extension("log"),
@@ -125,10 +135,10 @@ fn object_names(moto: &Moto) -> Vec<String> {
         .http
         .get(format!("{}/{BUCKET}?list-type=2", moto.endpoint))
         .send();
-    let listing = listing.unwrap().text().unwrap();
+    let listing = listing.expect("a response").text().expect("a listing");
     let names = listing.split("<Key>").skip(1);
     names
-        .map(|rest| rest.split_once('<').unwrap().0.to_owned())
+        .map(|rest| rest.split_once('<').expect("a separator").0.to_owned())
         .collect()
 }
 
@@ -215,7 +225,7 @@ fn a_wrong_bucket_or_a_corrupt_object_is_reported_and_loses_nothing() {
     };
     let fails = |name: &str, expected: &str| {
         let (status, problem) = get(name);
-        assert!(status == 503 && problem.contains(expected), "{status} {problem}");
+        assert!(status == 502 && problem.contains(expected), "{status} {problem}");
     };
     configure(&cluster, &dir.path().join("keys.toml"), &moto.endpoint, 0);
     cluster.ok(&["file", "put", "first", &cluster.file("first", "first content")]);
@@ -229,10 +239,15 @@ fn a_wrong_bucket_or_a_corrupt_object_is_reported_and_loses_nothing() {
     fails("files/first", "does not exist");
     fails("objects/1", "does not exist");
     eventually("an alarm is raised", || {
-        String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).contains("cannot use the offload bucket")
+        has_alarm(&cluster, "cannot use the offload bucket")
     });
     assert_eq!((object_names(&moto).len(), local_files(&cluster)), (2, 1));
 
+    assert!(
+        cluster
+            .refusal(&["settings", "reset", "offload"])
+            .contains("offload.recall=true")
+    );
     cluster.ok(&["settings", "reset", "offload.s3.prefix"]);
     wait_until_offloaded(server);
     assert_eq!(get("files/first"), (200, "first content".to_owned()));
@@ -248,4 +263,45 @@ fn a_wrong_bucket_or_a_corrupt_object_is_reported_and_loses_nothing() {
     }
     fails("files/second", "does not match its checksum");
     fails("objects/1", "does not match its checksum");
+    fails("objects/storages/1/export", "does not match its checksum");
+    eventually("an alarm is raised", || {
+        has_alarm(&cluster, "offloaded objects are damaged (2 found)")
+    });
+
+    cluster.ok(&["file", "put", "second", &cluster.file("second", "second content")]);
+    eventually("the object is repaired", || local_files(&cluster) == 0);
+    assert_eq!(get("files/second"), (200, "second content".to_owned()));
+}
+
+#[test]
+fn a_changed_secret_takes_effect_and_is_read_only_once() {
+    let dir = tempfile::tempdir().unwrap();
+    let moto = start_moto(dir.path());
+    let cluster = Cluster::start_with_keys(1);
+    let put_secret = |text: &str| {
+        let mut command = std::process::Command::new(ONWARD);
+        let output = command::run(
+            command.args(["secret", "put", "s3", "--server", &cluster.servers()]),
+            text,
+        );
+        assert!(output.status.success(), "{output:?}");
+    };
+    put_secret("[default]\naws_access_key_id = id\n");
+    let endpoint = format!("offload.s3.endpoint={}", moto.endpoint);
+    cluster.ok(&[
+        "settings",
+        "set",
+        &endpoint,
+        "offload.s3.bucket=data",
+        "offload.s3.credentials_secret=s3",
+    ]);
+    eventually("an alarm is raised", || {
+        has_alarm(&cluster, "expected `access_key_id")
+    });
+    put_secret("access_key_id = 'id'\nsecret_access_key = 'key'\n");
+    wait_for(&cluster.servers(), "the bucket works", |status| {
+        status.error.is_none()
+    });
+    let events = cluster.ok(&["event", "list", "--limit", "1000"]);
+    assert_eq!(events.matches("reader=offload.s3").count(), 2, "{events}");
 }

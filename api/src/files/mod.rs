@@ -10,8 +10,8 @@ use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::{
-    DISK_NEARLY_FULL, FILE_FAILED, FILE_UNAVAILABLE, NOT_READY, Problem, UPLOAD_DIGEST, UPLOAD_NOT_KEPT,
-    UPLOAD_OFFSET, UPLOAD_SIZE, codes,
+    BUCKET_UNAVAILABLE, DISK_NEARLY_FULL, FILE_FAILED, FILE_UNAVAILABLE, NOT_READY, Problem, UPLOAD_DIGEST,
+    UPLOAD_NOT_KEPT, UPLOAD_OFFSET, UPLOAD_SIZE, codes,
 };
 use crate::subjects::{AffectedObjects, File, HistoryObject, Life, Subject, named, whole};
 use crate::wire::files as wire;
@@ -50,7 +50,8 @@ pub(crate) fn store(app: &App) -> Result<Arc<dyn FileStore>, Problem> {
 impl From<FilesError> for Problem {
     fn from(error: FilesError) -> Self {
         let code = match error {
-            FilesError::NotFound { .. } | FilesError::Bucket(_) => FILE_UNAVAILABLE,
+            FilesError::NotFound { .. } => FILE_UNAVAILABLE,
+            FilesError::Bucket(_) => BUCKET_UNAVAILABLE,
             FilesError::NoRoom { .. } => DISK_NEARLY_FULL,
             FilesError::DigestDiffers { .. } => UPLOAD_DIGEST,
             FilesError::SizeDiffers { .. } => UPLOAD_SIZE,

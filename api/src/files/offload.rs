@@ -33,6 +33,7 @@ async fn get(app: App, Params(read): Params<Read>) -> Answer {
         location: own.location,
         error: own.error,
         recall: own.recall,
+        after_s: own.after_s,
         cache_bytes: own.cache_bytes,
         cache_bytes_max: own.cache_bytes_max,
         ..counted
@@ -84,4 +85,14 @@ fn count(view: &dyn View, cluster: Uuid) -> Result<Offload, Fault> {
         });
     }
     Ok(offload)
+}
+
+/// Whether the bucket has the only copy of any content.
+pub(crate) fn is_bucket_needed(view: &dyn View) -> Result<bool, Fault> {
+    for row in every(|after| bucket::list(view, after, PAGE)) {
+        if matches!(row?.1.state, State::Stored | State::Recalling) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -13,7 +13,7 @@ use axum::body::Body;
 use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
 use onward_node::{FileStore, Upload, UploadHeader};
-use onward_statemachine::files::{self, Digest};
+use onward_statemachine::files::{self, Digest, bucket};
 use onward_statemachine::{Command, Fault, Revision, Stop, View};
 use std::time::Duration;
 
@@ -37,7 +37,7 @@ struct PutRequest<'a> {
     expect: Option<Revision>,
 }
 
-/// Refuses early what the log would refuse after the upload. Returns whether the file has this content already.
+/// Refuses early what the log would refuse after the upload. Returns whether the servers store the file with this content already.
 async fn check(
     app: &App,
     store: &dyn FileStore,
@@ -54,7 +54,11 @@ async fn check(
             Err(Stop::Refuse(refusal)) => return Ok(Err(refusal.code().because(refusal.to_string()))),
             Err(Stop::Fault(fault)) => return Err(fault),
         }
-        Ok(Ok(is_there))
+        // Offloaded content is sent again, which also repairs a damaged object.
+        let is_offloaded = file
+            .map(|file| bucket::is_offloaded(view, &file.digest))
+            .transpose()?;
+        Ok(Ok(is_there && is_offloaded != Some(true)))
     };
     if app.dependencies.cluster.is_observer() {
         return Err(crate::server::problem::not_proposed(

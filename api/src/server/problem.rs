@@ -252,7 +252,9 @@ edge_codes! {
     SHUTTING_DOWN = 503 "shutting_down";
     /// The machine's BMC is not responding or rejected the request.
     CONTROLLER_SILENT = 502 "controller_silent";
-    /// No reachable server has the file's content, or the offload bucket cannot be read.
+    /// The offload bucket is unreachable, or an object in it is missing or corrupt.
+    BUCKET_UNAVAILABLE = 502 "bucket_unavailable";
+    /// No reachable server has the file's content.
     FILE_UNAVAILABLE = 503 "file_unavailable";
     /// The upload could not be stored on a majority of the servers.
     UPLOAD_NOT_KEPT = 503 "upload_not_kept";

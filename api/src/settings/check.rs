@@ -1,6 +1,7 @@
 //! The rules for a change of the settings that the state machine does not know.
 
 use super::values::value;
+use crate::files::offload::is_bucket_needed;
 use crate::server::access::own_token;
 use crate::server::app::App;
 use crate::server::problem::{Problem, SETTINGS_CUT_OFF, SETTINGS_INVALID, ZONE_RESERVED};
@@ -34,6 +35,12 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
         return Err(SETTINGS_INVALID.because(format!(
             "sso.roles: role `{role}` does not exist; use a role from `onward role list`, or `team:NAME` for an existing team"
         )));
+    }
+    if changes.get("offload.s3.endpoint") == Some(&None) && reader.read(is_bucket_needed) {
+        return Err(SETTINGS_INVALID.because(
+            "offload.s3.endpoint: the bucket has the only copy of the offloaded data; set `offload.recall=true` first, and \
+             wait until `onward offload status` shows `recalled`",
+        ));
     }
     let level = reader.read(system::gate).feature_level;
     if let Some(Some(hold)) = changes.get(FEATURE_LEVEL_HOLD)

@@ -101,8 +101,12 @@ async fn remote_source(
     digest: Digest,
     at: u64,
 ) -> Result<(From, u64), FilesError> {
-    let mut lost = None;
-    if let Some(object) = content.remote.object(digest) {
+    // A read from an offset is not verified, so it must not use an object that is known to be damaged.
+    let damage = content.remote.damaged().get(&digest).cloned();
+    let mut lost = damage.filter(|_| at > 0).map(FilesError::Bucket);
+    if lost.is_none()
+        && let Some(object) = content.remote.object(digest)
+    {
         // The first block is read now, so that the caller can report an error before it begins its response.
         let mut blocks = content.remote.stream(digest, object, at);
         match blocks.next().await.transpose() {

@@ -1,6 +1,6 @@
 //! `onward offload`.
 
-use crate::shell::{Cell, Details, Result, Session, Table, Tone, commands, count, examples, size};
+use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, count, examples, size};
 use onward_api_client::wire::offload::{Amount, Offload};
 
 commands! {
@@ -27,7 +27,15 @@ async fn status(session: &mut Session<'_>, (): ()) -> Result {
     for hint in hints(&offload.value) {
         session.output.message(&hint);
     }
-    Ok(())
+    offload.value.error.map_or(Ok(()), |_| Err(Failure::Alarmed))
+}
+
+/// Adds the state of the bucket to the failure of a download, which the server cannot explain once it has begun.
+pub(crate) async fn explain(session: &Session<'_>, failure: Failure) -> Failure {
+    match session.client.offload().await.map(|offload| offload.value.error) {
+        Ok(Some(error)) => failure.and(&format!("; {error}")),
+        _ => failure,
+    }
 }
 
 fn amount(Amount { count: files, bytes }: Amount) -> String {
@@ -51,6 +59,7 @@ fn details(offload: &Offload) -> Details {
     Details::default()
         .field("location", Cell::maybe(offload.location.as_ref()))
         .field("state", state)
+        .field("minimum age", format!("{} s (offload.after_s)", offload.after_s))
         .field("in the bucket", amount(offload.in_bucket))
         .field("awaiting deletion", amount(offload.released))
         .field("on the servers", amount(offload.on_servers))
@@ -75,6 +84,14 @@ fn hints(offload: &Offload) -> Vec<String> {
     let mut hints = Vec::new();
     if offload.location.is_none() && offload.error.is_none() {
         hints.push("no bucket is configured; see `onward settings explain offload`".to_owned());
+    }
+    if offload.recall && offload.in_bucket.count > 0 {
+        hints.push("if the recall makes no progress, `onward status` shows why".to_owned());
+    } else if offload.recall && offload.released.count > 0 {
+        hints.push(
+            "the files that await deletion are not recalled; only reads of past revisions (`--at`) need them"
+                .to_owned(),
+        );
     }
     if offload.inherited.count > 0 {
         hints.push(format!(

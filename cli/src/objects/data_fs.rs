@@ -1,6 +1,7 @@
 //! `Data.fs`, the file of ZODB's FileStorage: import, export and inspection.
 
 use super::{blobs, live};
+use crate::files::offload;
 use crate::shell::{
     Details, Failure, Result, Session, Table, count, examples, may_write, progress, size, temporary_for,
 };
@@ -187,7 +188,12 @@ pub(super) async fn export(
     let mut export = session.client.storage_export(&storage).await?;
     let mut part = temporary_for(&file).map_err(|error| failed(&file, error))?;
     let mut written = 0;
-    while let Some(piece) = export.next().await? {
+    loop {
+        let piece = match export.next().await {
+            Ok(Some(piece)) => piece,
+            Ok(None) => break,
+            Err(error) => return Err(offload::explain(session, error.into()).await),
+        };
         part.write_all(&piece).map_err(|error| failed(&file, error))?;
         written += piece.len() as u64;
         if session.output.animated() {

@@ -2,6 +2,7 @@
 
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
+use crate::platform::clock::Clock;
 use onward_node::{ClusterStatus, Member, Role};
 use onward_statemachine::{standby, upgrades};
 use std::sync::atomic::Ordering::Relaxed;
@@ -39,9 +40,9 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
 /// Only the leader knows how far an observer is.
 fn lagging(core: &NodeCore, status: &ClusterStatus, observer: &Member) -> Option<String> {
     let matched = observer.matched.filter(|_| status.role == Role::Leader)?;
-    let lag_ms = core
-        .state
-        .read(|view| standby::lag_ms(view, matched, status.log_time));
+    // Log time does not advance on an idle cluster.
+    let now = core.clock.now().max(status.log_time);
+    let lag_ms = core.state.read(|view| standby::lag_ms(view, matched, now));
     (lag_ms > standby::LAG_ALARM_MS).then(|| {
         format!(
             "observer {} is {} s behind; a forced activation of the standby site could lose these writes",

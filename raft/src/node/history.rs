@@ -131,6 +131,8 @@ impl NodeCore {
                 *told = false;
                 return TIDY_INTERVAL;
             }
+            // During a long import, the base never catches up.
+            self.vacuum().await;
         }
         if !self.state.base_is_behind() {
             return TIDY_INTERVAL;

@@ -18,15 +18,13 @@ impl NodeCore {
         let deleted = self
             .state
             .read(|view| Ok(bytes_moved(view)? + bytes_moved(&history::Base(view))?));
-        if deleted == 0 {
+        if deleted == 0 || !self.disk_space.lets_base_move() {
             return;
         }
         let own = self.disk_space.own();
-        let free_bytes = own.map_or(u64::MAX, |own| {
-            own.free_bytes.saturating_sub(own.reserve_bytes / 2)
-        });
+        let spare_bytes = own.map_or(u64::MAX, |own| own.free_bytes.saturating_sub(own.reserve_bytes));
         let state = self.state.clone();
-        match blocking(move || state.vacuum(deleted, free_bytes))
+        match blocking(move || state.vacuum(deleted, spare_bytes))
             .await
             .flatten()
         {

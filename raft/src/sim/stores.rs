@@ -183,7 +183,7 @@ impl StateDisk for SimulatedState {
         Ok(())
     }
 
-    fn vacuum(&self, _deleted: u64, _free_bytes: u64) -> io::Result<bool> {
+    fn vacuum(&self, _deleted: u64, _spare_bytes: u64) -> io::Result<bool> {
         Ok(false)
     }
 

@@ -15,8 +15,8 @@ use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use onward_statemachine::{Changes, Fault, Order, Revision, ValueVisitor, View, Visit, codec, journal};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
-    BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, ErrorKind, InfoLogger, LogLevel, Options,
-    ReadOptions, Snapshot, WriteBatch, WriteOptions, properties,
+    ColumnFamily, DB, ErrorKind, InfoLogger, LogLevel, Options, ReadOptions, Snapshot, WriteBatch,
+    WriteOptions, properties,
 };
 use serde::{Deserialize, Serialize};
 use std::io;
@@ -25,11 +25,6 @@ use std::path::Path;
 const APPLIED: &[u8] = b"applied";
 const MEMBERSHIP: &[u8] = b"membership";
 const HASH: &[u8] = b"hash";
-/// The total size of the deleted rows at the last vacuum.
-const VACUUMED: &[u8] = b"vacuumed";
-
-/// A vacuum is worth its work if it frees at least this much, and a quarter of what it reads.
-const VACUUM_BYTES_MIN: u64 = 32 << 20;
 
 /// All families together are flushed after this many bytes.
 const WRITE_BUFFERS_BYTES: usize = 192 << 20;
@@ -86,9 +81,9 @@ pub(crate) trait StateDisk: Send + Sync + 'static {
     fn put(&self, changes: Changes) -> io::Result<()>;
     /// Deletes the journal below `floor`.
     fn cut_journal(&self, floor: Revision) -> io::Result<()>;
-    /// Rewrites the state without its deleted rows, if that is worth the work and takes at most `free_bytes` of temporary
-    /// space. `deleted` is the total size of the rows ever deleted. Returns whether the state was rewritten.
-    fn vacuum(&self, deleted: u64, free_bytes: u64) -> io::Result<bool>;
+    /// Frees the space of deleted rows, if that is worth the work. `deleted` is the total size of the rows ever deleted,
+    /// and `spare_bytes` the disk space outside the reserve. Returns whether anything was done.
+    fn vacuum(&self, deleted: u64, spare_bytes: u64) -> io::Result<bool>;
     /// Makes everything written durable.
     fn flush(&self) -> io::Result<()>;
     /// Changes whenever SST files may have come or gone.
@@ -298,44 +293,8 @@ impl StateDisk for RocksState {
         Ok(())
     }
 
-    fn vacuum(&self, deleted: u64, free_bytes: u64) -> io::Result<bool> {
-        let vacuumed = self.db.get_cf(self.family(RAFT), VACUUMED).map_err(other)?;
-        let vacuumed = vacuumed
-            .map(|bytes| codec::decode(&bytes))
-            .transpose()
-            .map_err(invalid)?;
-        let garbage = deleted.saturating_sub(vacuumed.unwrap_or_default());
-        let families = [ROWS, OBJECT_BYTES].map(|name| self.family(name));
-        let mut size = 0;
-        for family in families {
-            for property in ["rocksdb.live-sst-files-size", "rocksdb.live-blob-file-size"] {
-                size += self
-                    .db
-                    .property_int_value_cf(family, property)
-                    .map_err(other)?
-                    .unwrap_or_default();
-            }
-        }
-        if garbage < VACUUM_BYTES_MIN.max(size / 4) || size.saturating_sub(garbage) > free_bytes {
-            return Ok(false);
-        }
-        let mut options = CompactOptions::default();
-        options.set_bottommost_level_compaction(BottommostLevelCompaction::ForceOptimized);
-        for family in families {
-            // A blob file is deleted only after all of its live values have moved. Usually only the oldest files' do.
-            let relocate = |share| {
-                self.db
-                    .set_options_cf(family, &[("blob_garbage_collection_age_cutoff", share)])
-            };
-            relocate("1").map_err(other)?;
-            self.db
-                .compact_range_cf_opt(family, None::<&[u8]>, None::<&[u8]>, &options);
-            relocate("0.25").map_err(other)?;
-        }
-        let mut write = WriteBatch::default();
-        write.put_cf(self.family(RAFT), VACUUMED, codec::encode(&deleted));
-        self.land(write, true).map_err(other)?;
-        Ok(true)
+    fn vacuum(&self, deleted: u64, spare_bytes: u64) -> io::Result<bool> {
+        super::vacuum::run(&self.db, deleted, spare_bytes)
     }
 
     fn flush(&self) -> io::Result<()> {

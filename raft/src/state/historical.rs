@@ -481,8 +481,8 @@ impl State {
     }
 
     /// Rewrites the state without the rows that offloading has deleted, if that is due; see [`StateDisk::vacuum`].
-    pub(crate) fn vacuum(&self, deleted: u64, free_bytes: u64) -> io::Result<bool> {
-        self.generation().disk().vacuum(deleted, free_bytes)
+    pub(crate) fn vacuum(&self, deleted: u64, spare_bytes: u64) -> io::Result<bool> {
+        self.generation().disk().vacuum(deleted, spare_bytes)
     }
 
     /// Deletes the part of the journal that is in the base.

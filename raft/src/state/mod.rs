@@ -31,6 +31,7 @@ pub(crate) mod snapshot;
 pub(crate) mod stores;
 #[cfg(test)]
 mod tests;
+mod vacuum;
 
 pub(crate) use apply::StateStore;
 pub(crate) use batch_view::BatchView;

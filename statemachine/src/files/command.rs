@@ -5,6 +5,7 @@ use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, Properties, Revision, Stop, View, check_length,
 };
+use crate::objects::segments;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +38,8 @@ pub enum Command {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
+            // A new segment is in the bucket, and offloading must continue when the disks are nearly full.
+            Command::Hold { holder, .. } if holder.starts_with(segments::HOLDERS) => DiskEffect::Frees,
             Command::Put { .. } | Command::Hold { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Release { .. } | Command::Bucket { .. } => DiskEffect::Frees,
         }

@@ -181,13 +181,19 @@ fn check_storage(view: &dyn View, storage: Storage, broken: &mut dyn FnMut(Strin
         ));
     }
     let head = query::head(view, storage)?;
-    if (head.tid, head.objects) != (actual.tid, actual.objects) || head.oid < actual.oid {
+    let about = STORAGES.get(view, &storage)?;
+    // A pack removes the last transaction if it wrote only unreferenced objects.
+    let is_last_packed = about
+        .as_ref()
+        .is_some_and(|about| actual.tid < head.tid && head.tid <= about.packed);
+    if (head.tid != actual.tid && !is_last_packed) || head.objects != actual.objects || head.oid < actual.oid
+    {
         broken(format!(
             "stored ZODB data is inconsistent: a storage's last transaction ID, highest object ID or \
              object count is incorrect (found {head:?}, expected {actual:?})"
         ));
     }
-    if let Some(about) = STORAGES.get(view, &storage)?
+    if let Some(about) = about
         && (about.revisions, about.oids) != (records, oids)
     {
         broken(format!(

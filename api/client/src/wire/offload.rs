@@ -10,7 +10,9 @@ pub struct Offload {
     pub node: u64,
     /// The URL of the cluster's directory in the bucket. Absent if no bucket is configured.
     pub location: Option<String>,
-    /// Why the server cannot use the bucket.
+    /// The value of `offload.after_s`.
+    pub after_s: u64,
+    /// Why the server cannot read the bucket, or some of its objects.
     pub error: Option<String>,
     /// Whether `offload.recall` is set.
     pub recall: bool,

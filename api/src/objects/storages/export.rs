@@ -2,8 +2,8 @@
 
 use axum::body::Body;
 use bytes::Bytes;
-use futures::stream;
-use onward_node::{FileStore, Reader};
+use futures::{StreamExt, stream};
+use onward_node::{FileStore, FilesError, Reader};
 use onward_statemachine::objects::{self, Oid, Payload, Storage, Tid};
 use onward_statemachine::{Fault, Order, View};
 use onward_zodb::filestorage::{Data, Record, Transaction, Writer};
@@ -46,9 +46,13 @@ impl Write for Chunks {
     }
 }
 
-/// All transactions up to the last one of now.
-pub(super) fn body(reader: Arc<dyn Reader>, files: Arc<dyn FileStore>, storage: Storage) -> Body {
-    let (to, chunks) = mpsc::channel(4);
+/// All transactions up to the last one of now. Fails if the first chunk cannot be read.
+pub(super) async fn body(
+    reader: Arc<dyn Reader>,
+    files: Arc<dyn FileStore>,
+    storage: Storage,
+) -> Result<Body, FilesError> {
+    let (to, mut chunks) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
         let chunk = Vec::new();
         let written = write(
@@ -66,10 +70,13 @@ pub(super) fn body(reader: Arc<dyn Reader>, files: Arc<dyn FileStore>, storage: 
             let _ = to.blocking_send(Err(error));
         }
     });
-    Body::from_stream(stream::unfold(chunks, |mut chunks| async move {
-        let chunk = chunks.recv().await?;
-        Some((chunk, chunks))
-    }))
+    let first = chunks.recv().await.transpose().map_err(|error| {
+        error
+            .downcast()
+            .unwrap_or_else(|error| FilesError::Io(error.to_string()))
+    })?;
+    let rest = stream::poll_fn(move |context| chunks.poll_recv(context));
+    Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(rest)))
 }
 
 fn write(reader: &dyn Reader, files: &dyn FileStore, storage: Storage, to: Chunks) -> io::Result<()> {

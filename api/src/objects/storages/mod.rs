@@ -197,7 +197,8 @@ async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) 
         .await?
         .or_else(missing)?;
     let files = crate::files::store(&app)?;
-    let mut response = Response::new(export::body(app.dependencies.reader.clone(), files, found.value));
+    let mut response =
+        Response::new(export::body(app.dependencies.reader.clone(), files, found.value).await?);
     let headers = response.headers_mut();
     headers.insert(REVISION, found.revision.0.into());
     headers.insert(

@@ -35,6 +35,8 @@ pub(super) struct Planner<'a> {
     pub(super) now: Millis,
     /// The age of this node's copy of content, if it has one.
     pub(super) local_age: &'a dyn Fn(Digest) -> Option<Duration>,
+    /// The objects that this node has found missing or corrupt.
+    pub(super) damaged: BTreeSet<Digest>,
 }
 
 /// Content with its size.
@@ -60,7 +62,14 @@ impl Planner<'_> {
             let age_ms = self.now.since(object.since);
             let delay_ms = self.config.delete_after_s.saturating_mul(1000);
             match object.state {
-                State::Stored if may_offload(&digest) && object.cluster == self.cluster => {}
+                State::Stored if may_offload(&digest) && object.cluster == self.cluster => {
+                    // Uploading a file again repairs its object.
+                    let is_repair =
+                        |age: Duration| age < Duration::from_millis(age_ms) || self.damaged.contains(&digest);
+                    if (self.local_age)(digest).is_some_and(is_repair) {
+                        plan.uploads.push((digest, object.size));
+                    }
+                }
                 // The object is in another cluster's directory, or its recall was cancelled.
                 State::Stored | State::Recalling if may_offload(&digest) => {
                     plan.uploads.push((digest, object.size));
@@ -132,7 +141,9 @@ pub(super) async fn upload(content: &Content, target: &Target<'_>, uploads: &[Si
     record(pass, begun.collect()).await?;
     let (uploaded, result) = each(uploads, |(digest, size)| async move {
         let source = content.read(digest, 0).await?;
-        target.upload_stream(digest, size, source).await
+        target.upload_stream(digest, size, source).await?;
+        content.remote.damaged().remove(&digest);
+        Ok(())
     })
     .await;
     let referenced = uploaded.iter().filter(|(digest, _)| content.is_referred(*digest));
@@ -231,6 +242,7 @@ mod tests {
             cluster: CLUSTER,
             now: Millis(node.read(system::clock).now.0 + later_s * 1000),
             local_age: &|_| Some(Duration::from_secs(later_s)),
+            damaged: BTreeSet::new(),
         };
         node.read(|view| planner.plan(view))
     }

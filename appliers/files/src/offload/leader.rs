@@ -3,7 +3,7 @@
 use super::files::{self, Plan, Planner};
 use super::remote::Settings;
 use super::transfer::{Target, record, step};
-use super::{TOPIC, segments};
+use super::{TOPIC, alarm, segments};
 use crate::Content;
 use anyhow::{Context, Result};
 use onward_node::FilesError;
@@ -54,6 +54,7 @@ impl Offloader {
                 cluster,
                 now,
                 local_age: &|digest| content.store.age(digest),
+                damaged: content.remote.damaged().keys().copied().collect(),
             };
             content.reader.read(|view| planner.plan(view))
         })
@@ -66,7 +67,7 @@ impl Offloader {
         let bucket = self
             .content
             .remote
-            .checked_bucket()
+            .checked_bucket(&self.content.store)
             .await
             .map_err(|error| match error {
                 FilesError::Bucket(why) => anyhow::anyhow!(why),
@@ -162,7 +163,7 @@ impl Applier for Offloader {
         pass.set_alarms(
             TOPIC,
             error
-                .map(|error| format!("offloading failed and will be retried: {error}"))
+                .map(|error| alarm(format!("offloading failed and will be retried: {error}")))
                 .into_iter(),
         );
         let pause = if was_busy? { Duration::ZERO } else { self.pause() };

@@ -1,6 +1,6 @@
 //! Each node's loop, which checks its access to the bucket and removes its copies of offloaded content.
 
-use super::TOPIC;
+use super::{TOPIC, alarm};
 use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
@@ -36,20 +36,22 @@ impl LocalCopies {
         }
     }
 
-    async fn check_bucket(&mut self, pass: &Pass) {
-        let remote = Arc::clone(&self.content.remote);
-        let error = remote.checked_bucket().await.err().map(|error| match error {
+    async fn check_bucket(&mut self) {
+        let Content { remote, store, .. } = &*self.content;
+        let error = remote.checked_bucket(store).await.err().map(|error| match error {
             FilesError::Bucket(why) => why,
             error => error.to_string(),
         });
-        let alarm = error
-            .as_ref()
-            .map(|error| format!("cannot use the offload bucket: {error}"));
-        pass.set_alarms(TOPIC, alarm.into_iter());
+        let began = Instant::now();
         if error.is_none() {
-            self.check_at = Instant::now() + CHECK_INTERVAL;
+            let damaged = Vec::from_iter(remote.damaged().keys().copied());
+            for digest in damaged {
+                remote.recheck(digest).await;
+            }
         }
         remote.error.set(error);
+        // Verifying a large object takes a while, and must not become this node's main activity.
+        self.check_at = Instant::now() + CHECK_INTERVAL + 10 * began.elapsed();
     }
 
     /// The local copies of content that is in this cluster's directory of the bucket.
@@ -75,8 +77,8 @@ impl LocalCopies {
             // A copy that was written or requested after the upload is in use, and stays for the usual grace period.
             let offloaded_ms = pass.now().since(object.since);
             let min_age = Duration::from_millis(offloaded_ms).min(GRACE);
-            // The copy may be the last one if the object was lost, or if this node is configured with another bucket.
-            if self.content.remote.exists(digest, object).await? {
+            // The copy may be the last one if the object is damaged, or if this node is configured with another bucket.
+            if self.content.remote.is_intact(digest, object).await? {
                 let store = Arc::clone(&self.content.store);
                 blocking(move || {
                     store
@@ -97,9 +99,10 @@ impl Applier for LocalCopies {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        if Instant::now() >= self.check_at {
-            self.check_bucket(pass).await;
+        if Instant::now() >= self.check_at || self.content.remote.error.get().is_some() {
+            self.check_bucket().await;
         }
+        pass.set_alarms(TOPIC, self.content.remote.problem().map(alarm).into_iter());
         if self.content.remote.error.get().is_some() {
             return Ok(Next::new("waiting for the offload bucket"));
         }

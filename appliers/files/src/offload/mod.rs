@@ -22,6 +22,10 @@ const SECTION: &str = "offload.s3";
 /// The topic of alarms.
 const TOPIC: &str = "files";
 
+fn alarm(problem: impl std::fmt::Display) -> String {
+    format!("{problem}; see `onward offload status`")
+}
+
 /// The settings for offloading.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]

@@ -1,9 +1,11 @@
 //! Reads offloaded content from the bucket, block by block and through the cache.
 
 use super::cache::{Block, Cache};
+use super::transfer::verify;
 use super::{Config, SECTION};
 use crate::incoming::blocking;
 use crate::room::Room;
+use crate::store::Store;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use onward_node::{FilesError, Histogram, Live, Metric, NodeContext, OffloadStatus, Reading};
@@ -12,13 +14,13 @@ use onward_statemachine::every;
 use onward_statemachine::files::Digest;
 use onward_statemachine::files::bucket::{self, Object, State};
 use sha2::{Digest as _, Sha256};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Instant;
 use tokio::sync::OnceCell;
 use uuid::Uuid;
@@ -30,6 +32,11 @@ const READ_AHEAD: usize = 4;
 /// How many offloaded objects must be missing before the bucket counts as the wrong one.
 const PROBES: usize = 3;
 
+/// How many damaged objects are remembered.
+const DAMAGED_MAX: usize = 1000;
+
+const REPAIR: &str = "copy the file of that name from a backup into the bucket";
+
 /// A download, which concurrent readers of the block share.
 type Download = OnceCell<Result<Bytes, FilesError>>;
 
@@ -39,7 +46,9 @@ pub(crate) struct Remote {
     pub(super) settings: Live<Settings>,
     cache: Cache,
     downloads: Mutex<HashMap<Block, Weak<Download>>>,
-    /// Why the last check of the bucket failed.
+    /// The objects that reads have found missing or corrupt, with the error.
+    damaged: Mutex<BTreeMap<Digest, String>>,
+    /// Why the bucket is unusable, as the last check or download found.
     pub(super) error: Live<Option<String>>,
     hits: AtomicU64,
     failures: AtomicU64,
@@ -84,6 +93,7 @@ impl Remote {
             settings: Live::default(),
             cache: Cache::open(data_dir)?,
             downloads: Mutex::default(),
+            damaged: Mutex::default(),
             error: Live::default(),
             hits: AtomicU64::new(0),
             failures: AtomicU64::new(0),
@@ -97,6 +107,7 @@ impl Remote {
             bucket: config.s3.as_ref().map(open).transpose()?.map(Arc::new),
             config: config.clone(),
         });
+        self.damaged().clear();
         Ok(())
     }
 
@@ -114,14 +125,52 @@ impl Remote {
         })
     }
 
+    pub(crate) fn damaged(&self) -> MutexGuard<'_, BTreeMap<Digest, String>> {
+        self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn note_damage(&self, digest: Digest, why: &str) {
+        self.failures.fetch_add(1, Relaxed);
+        let mut damaged = self.damaged();
+        if damaged.len() < DAMAGED_MAX && damaged.insert(digest, why.to_owned()).is_none() {
+            tracing::warn!(error = why, "an offloaded object is damaged");
+        }
+    }
+
+    /// Forgets the damage of an object if it is intact again, or no longer needed.
+    pub(super) async fn recheck(&self, digest: Digest) {
+        if let Some(object) = self
+            .object(digest)
+            .filter(|object| object.state != State::Released)
+        {
+            let Ok(bucket) = self.bucket() else { return };
+            if verify(&bucket, &path(object.cluster, digest), digest, object.size)
+                .await
+                .is_err()
+            {
+                return;
+            }
+            self.cache.evict(digest, 0..object.size.div_ceil(BLOCK_BYTES));
+        }
+        self.damaged().remove(&digest);
+    }
+
     /// The object from which content can be read, if there is one.
     pub(crate) fn object(&self, digest: Digest) -> Option<Object> {
         let object = self.context.reader.read(|view| bucket::get(view, &digest));
         object.filter(|object| object.state.is_readable())
     }
 
+    /// Whether an object exists and is not known to be corrupt.
+    pub(super) async fn is_intact(&self, digest: Digest, object: Object) -> Result<bool, FilesError> {
+        if !self.exists(digest, object).await? {
+            self.note_damage(digest, &missing(&*self.bucket()?, object.cluster, digest));
+        }
+        Ok(!self.damaged().contains_key(&digest))
+    }
+
     /// Whether the bucket has the whole object.
-    pub(super) async fn exists(&self, digest: Digest, object: Object) -> Result<bool, FilesError> {
+    async fn exists(&self, digest: Digest, object: Object) -> Result<bool, FilesError> {
         let last_byte = object.size.saturating_sub(1)..object.size;
         let found = self
             .bucket()?
@@ -132,9 +181,11 @@ impl Remote {
 
     /// The bucket, after checking that it is reachable and has the data offloaded so far. Uploading to another bucket
     /// would split the data. `None` if no bucket is configured or needed.
-    pub(super) async fn checked_bucket(&self) -> Result<Option<Arc<Bucket>>, FilesError> {
-        let is_needed =
-            |(_, object): &(Digest, Object)| matches!(object.state, State::Stored | State::Recalling);
+    pub(super) async fn checked_bucket(&self, store: &Store) -> Result<Option<Arc<Bucket>>, FilesError> {
+        // A lost object that has a local copy must not block its own repair.
+        let is_needed = |(digest, object): &(Digest, Object)| {
+            matches!(object.state, State::Stored | State::Recalling) && store.size(*digest).is_none()
+        };
         let samples: Vec<_> = self.context.reader.read(|view| {
             let objects = every(|after| bucket::list(view, after, 100));
             objects
@@ -202,12 +253,12 @@ impl Remote {
     pub(crate) fn corrupt(&self, digest: Digest, object: Object, range: Range<u64>) -> FilesError {
         self.cache
             .evict(digest, range.start / BLOCK_BYTES..range.end.div_ceil(BLOCK_BYTES));
-        self.failures.fetch_add(1, Relaxed);
-        FilesError::Bucket(format!(
-            "object {} does not match its checksum; if a retry fails too, copy the file of that name from a backup \
-             into the bucket",
+        let why = format!(
+            "object {} does not match its checksum; {REPAIR}",
             path(object.cluster, digest)
-        ))
+        );
+        self.note_damage(digest, &why);
+        FilesError::Bucket(why)
     }
 
     /// Reads in a task of its own, so that a slow reader does not stall the others that share its download.
@@ -255,16 +306,19 @@ impl Remote {
         let range = number * BLOCK_BYTES..object.size.min((number + 1) * BLOCK_BYTES);
         let began = Instant::now();
         let found = bucket.read_range(&path(object.cluster, digest), range).await;
-        let not_found = || FilesError::NotFound {
-            digest,
-            why: missing(&bucket, object.cluster, digest),
+        let bytes = match found {
+            Ok(Some(bytes)) => bytes,
+            Ok(None) => {
+                let why = missing(&bucket, object.cluster, digest);
+                self.note_damage(digest, &why);
+                return Err(FilesError::NotFound { digest, why });
+            }
+            Err(error) => {
+                self.failures.fetch_add(1, Relaxed);
+                self.error.set(Some(format!("{error:#}")));
+                return Err(bucket_error(&error));
+            }
         };
-        let found = found
-            .map_err(|error| bucket_error(&error))
-            .and_then(|found| found.ok_or_else(not_found));
-        let bytes = found.inspect_err(|_| {
-            self.failures.fetch_add(1, Relaxed);
-        })?;
         self.download_times.count(began.elapsed());
         let remote = Arc::clone(self);
         blocking(move || {
@@ -283,13 +337,27 @@ impl Remote {
         self.cache.shrink_to(self.settings.get().config.cache_bytes());
     }
 
+    /// Why the bucket, or some of its objects, cannot be read.
+    pub(super) fn problem(&self) -> Option<String> {
+        if let Some(error) = &*self.error.get() {
+            return Some(format!("cannot use the offload bucket: {error}"));
+        }
+        let damaged = self.damaged();
+        let first = damaged.values().next()?;
+        Some(format!(
+            "offloaded objects are damaged ({} found): {first}",
+            damaged.len()
+        ))
+    }
+
     pub(crate) fn status(&self) -> OffloadStatus {
         let Settings { config, bucket } = &*self.settings.get();
         let directory = directory(self.context.cluster.status().cluster_id);
         OffloadStatus {
             location: bucket.as_ref().map(|bucket| bucket.url_of(&directory)),
             recall: config.recall,
-            error: Option::clone(&self.error.get()),
+            after_s: config.after_s,
+            error: self.problem(),
             cache_bytes: self.cache.bytes(),
             cache_bytes_max: config.cache_bytes(),
         }
@@ -323,8 +391,7 @@ impl Remote {
 
 fn missing(bucket: &Bucket, cluster: Uuid, digest: Digest) -> String {
     format!(
-        "{} does not exist; check `offload.s3.bucket` and `offload.s3.prefix`, or copy the file of that name from a \
-         backup into the bucket",
+        "{} does not exist or is truncated; check `offload.s3.bucket` and `offload.s3.prefix`, or {REPAIR}",
         bucket.url_of(&path(cluster, digest))
     )
 }

@@ -65,10 +65,14 @@ pub(super) async fn next(
     age_ms: u64,
 ) -> Result<Option<Draft>> {
     let (reader, now) = (Arc::clone(&content.reader), pass.now());
-    match spawn_blocking(move || reader.read(|view| gather(view, storage, now, age_ms))).await? {
-        Some(draft) => Ok(Some(draft)),
-        None => rewrite(content, pass, storage).await,
+    if let Some(draft) =
+        spawn_blocking(move || reader.read(|view| gather(view, storage, now, age_ms))).await?
+    {
+        return Ok(Some(draft));
     }
+    let reader = Arc::clone(&content.reader);
+    let sparse = spawn_blocking(move || reader.read(|view| sparse(view, storage))).await?;
+    rewrite(content, pass, storage, sparse).await
 }
 
 fn gather(view: &dyn View, storage: Storage, now: Millis, age_ms: u64) -> Result<Option<Draft>, Fault> {
@@ -114,25 +118,34 @@ fn gather(view: &dyn View, storage: Storage, now: Millis, age_ms: u64) -> Result
     Ok(is_due.then_some(draft))
 }
 
-/// Merges the remaining records of segments that are more than half unused.
-async fn rewrite(content: &Content, pass: &Pass, storage: Storage) -> Result<Option<Draft>> {
-    if pass
-        .read(|view| objects::about(view, storage))
-        .is_some_and(|about| about.pack.is_some())
-    {
-        return Ok(None);
+/// The segments that are more than half unused. There are none during a pack, which may empty them further.
+fn sparse(view: &dyn View, storage: Storage) -> Result<Vec<(u64, Segment)>, Fault> {
+    if objects::about(view, storage)?.is_some_and(|about| about.pack.is_some()) {
+        return Ok(Vec::new());
     }
+    let mut segments = segments::list(view, storage)?;
+    segments.retain(|(_, segment)| segment.live_bytes * 2 < segment.data_bytes);
+    Ok(segments)
+}
+
+/// Merges the remaining records of as many segments as fit into one.
+async fn rewrite(
+    content: &Content,
+    pass: &Pass,
+    storage: Storage,
+    sparse: Vec<(u64, Segment)>,
+) -> Result<Option<Draft>> {
     let mut draft = pass.read(|view| Draft::new(view, storage));
-    for (number, segment) in pass.read(|view| segments::list(view, storage)) {
-        let Segment {
+    for (
+        number,
+        Segment {
             digest,
-            data_bytes,
             live_bytes,
             live_records,
-        } = segment;
-        if live_bytes * 2 >= data_bytes {
-            continue;
-        }
+            ..
+        },
+    ) in sparse
+    {
         if !draft.has_room(live_records as usize, live_bytes) {
             break;
         }

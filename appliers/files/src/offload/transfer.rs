@@ -93,23 +93,27 @@ impl Target<'_> {
     }
 
     async fn verify(&self, digest: Digest, size: u64) -> Result<()> {
-        let path = self.path(digest);
-        let url = self.bucket.url_of(&path);
-        let mut hash = Sha256::new();
-        for start in (0..size).step_by(PART_BYTES as usize) {
-            let part = self
-                .bucket
-                .read_range(&path, start..size.min(start + PART_BYTES))
-                .await?;
-            let part = part.with_context(|| format!("{url} does not exist after its upload"))?;
-            hash = tokio::task::spawn_blocking(move || hash.chain_update(part)).await?;
-        }
-        ensure!(
-            hash.finalize()[..] == digest.0,
-            "{url} differs from the uploaded data, so the data stays on the servers"
-        );
-        Ok(())
+        let verified = verify(self.bucket, &self.path(digest), digest, size).await;
+        verified.context("cannot verify an upload, so the data stays on the servers")
     }
+}
+
+/// Reads a whole object, bypassing the cache, and compares it with its digest.
+pub(super) async fn verify(bucket: &Bucket, path: &str, digest: Digest, size: u64) -> Result<()> {
+    let url = bucket.url_of(path);
+    let mut hash = Sha256::new();
+    for start in (0..size).step_by(PART_BYTES as usize) {
+        let part = bucket
+            .read_range(path, start..size.min(start + PART_BYTES))
+            .await?;
+        let part = part.with_context(|| format!("{url} does not exist or is truncated"))?;
+        hash = tokio::task::spawn_blocking(move || hash.chain_update(part)).await?;
+    }
+    ensure!(
+        hash.finalize()[..] == digest.0,
+        "{url} does not match its checksum"
+    );
+    Ok(())
 }
 
 /// Reads content into memory, and verifies it.

@@ -35,14 +35,14 @@ pub(super) async fn store(
         }
         let mut download = match session.client.backup_file(digest, header.revision).await {
             Ok(download) => download,
-            Err(error @ Error::Unreachable(_)) if arguments.allow_missing_files => {
+            Err(error) if is_unavailable(&error) && arguments.allow_missing_files => {
                 session.output.message(&format!(
                     "warning: skipped the file with digest {digest}: {error}"
                 ));
                 missing.push(digest.clone());
                 continue;
             }
-            Err(error @ Error::Unreachable(_)) => {
+            Err(error) if is_unavailable(&error) => {
                 let advice = "; no backup was written. If the file is permanently lost, add `--allow-missing-files` \
                      to skip it";
                 return Err(Failure::from(error).and(advice));
@@ -66,4 +66,11 @@ pub(super) async fn store(
     let synced = File::open(&folder).and_then(|folder| folder.sync_all());
     synced.map_err(|error| unwritable(&folder, &error))?;
     Ok(missing)
+}
+
+fn is_unavailable(error: &Error) -> bool {
+    match error {
+        Error::Refused(problem) => problem.code == "bucket_unavailable",
+        error => matches!(error, Error::Unreachable(_)),
+    }
 }
