@@ -102,7 +102,7 @@ async fn remote_source(
     at: u64,
 ) -> Result<(From, u64), FilesError> {
     // A read from an offset is not verified, so it must not use an object that is known to be damaged.
-    let damage = content.remote.damaged().get(&digest).cloned();
+    let damage = content.remote.health.damaged().get(&digest).cloned();
     let mut lost = damage.filter(|_| at > 0).map(FilesError::Bucket);
     if lost.is_none()
         && let Some(object) = content.remote.object(digest)

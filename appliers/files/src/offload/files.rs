@@ -142,7 +142,7 @@ pub(super) async fn upload(content: &Content, target: &Target<'_>, uploads: &[Si
     let (uploaded, result) = each(uploads, |(digest, size)| async move {
         let source = content.read(digest, 0).await?;
         target.upload_stream(digest, size, source).await?;
-        content.remote.damaged().remove(&digest);
+        content.remote.health.damaged().remove(&digest);
         Ok(())
     })
     .await;

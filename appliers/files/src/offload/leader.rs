@@ -3,13 +3,13 @@
 use super::files::{self, Plan, Planner};
 use super::remote::Settings;
 use super::transfer::{Target, record, step};
-use super::{TOPIC, alarm, segments};
+use super::{TOPIC, alarm, health, segments};
 use crate::Content;
-use anyhow::{Context, Result};
-use onward_node::FilesError;
+use anyhow::Result;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
 use onward_s3::Bucket;
 use onward_statemachine::files::bucket::{self, Step};
+use onward_statemachine::objects::Storage;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -54,7 +54,7 @@ impl Offloader {
                 cluster,
                 now,
                 local_age: &|digest| content.store.age(digest),
-                damaged: content.remote.damaged().keys().copied().collect(),
+                damaged: content.remote.health.damaged().keys().copied().collect(),
             };
             content.reader.read(|view| planner.plan(view))
         })
@@ -64,16 +64,8 @@ impl Offloader {
     }
 
     async fn bucket(&self) -> Result<Arc<Bucket>> {
-        let bucket = self
-            .content
-            .remote
-            .checked_bucket(&self.content.store)
-            .await
-            .map_err(|error| match error {
-                FilesError::Bucket(why) => anyhow::anyhow!(why),
-                error => error.into(),
-            })?;
-        bucket.context("no bucket is configured")
+        health::check_bucket(&self.content.remote, &self.content.store).await?;
+        self.content.remote.bucket()
     }
 
     /// Handles one batch of each kind of work on files. Returns whether there was any.
@@ -105,25 +97,19 @@ impl Offloader {
         result.map(|()| true)
     }
 
-    /// Adds at most one segment to each storage. Returns whether any was due.
-    async fn move_records(&self, pass: &Pass) -> Result<bool> {
-        let config = &self.settings.config;
-        if self.settings.bucket.is_none() || config.recall {
+    /// Adds the storage's next segment. Returns whether one was due.
+    async fn move_records(&self, pass: &Pass, storage: Storage) -> Result<bool> {
+        let age_ms = self.settings.config.after_ms();
+        let Some(draft) = segments::next(&self.content, pass, storage, age_ms).await? else {
             return Ok(false);
-        }
-        let mut was_due = false;
-        for storage in pass.read(segments::storages) {
-            if let Some(draft) = segments::next(&self.content, pass, storage, config.after_ms()).await? {
-                pass.set_state("offloading ZODB records");
-                let target = Target {
-                    bucket: &*self.bucket().await?,
-                    pass,
-                };
-                segments::add(&target, draft).await?;
-                was_due = true;
-            }
-        }
-        Ok(was_due)
+        };
+        pass.set_state("offloading ZODB records");
+        let target = Target {
+            bucket: &*self.bucket().await?,
+            pass,
+        };
+        segments::add(&target, draft).await?;
+        Ok(true)
     }
 }
 
@@ -150,24 +136,30 @@ impl Applier for Offloader {
             pass.set_alarms(TOPIC, std::iter::empty());
             return Ok(Next::new("offloading is off"));
         }
-        let files = self.move_files(pass).await;
-        let records = self.move_records(pass).await;
-        let was_busy = files
-            .and_then(|files| Ok(records? || files))
-            .map_err(|error| format!("{error:#}"));
+        // One damaged file or segment must not hold up the others.
+        let mut results = vec![self.move_files(pass).await];
+        let is_bucket_usable = self.content.remote.health.error.get().is_none();
+        if self.settings.bucket.is_some() && is_bucket_usable && !self.settings.config.recall {
+            for storage in pass.read(segments::storages) {
+                results.push(self.move_records(pass, storage).await);
+            }
+        }
+        let was_busy = results.iter().any(|result| matches!(result, Ok(true)));
+        let error = results
+            .into_iter()
+            .find_map(Result::err)
+            .map(|error| format!("{error:#}"));
         // Every node already raises an alarm if it cannot use the bucket at all.
-        let error = was_busy
-            .as_ref()
-            .err()
-            .filter(|_| self.content.remote.error.get().is_none());
-        pass.set_alarms(
-            TOPIC,
-            error
-                .map(|error| alarm(format!("offloading failed and will be retried: {error}")))
-                .into_iter(),
-        );
-        let pause = if was_busy? { Duration::ZERO } else { self.pause() };
-        Ok(Next::new("waiting for data to offload").after(pause))
+        let alarms = error.iter().filter(|_| is_bucket_usable);
+        let alarms = alarms.map(|error| alarm(format!("offloading failed and will be retried: {error}")));
+        pass.set_alarms(TOPIC, Vec::from_iter(alarms).into_iter());
+        let next = Next::new("waiting for data to offload");
+        match error {
+            _ if was_busy => Ok(next.after(Duration::ZERO)),
+            Some(error) => Err(error.into()),
+            None if is_bucket_usable => Ok(next.after(self.pause())),
+            None => Ok(next),
+        }
     }
 
     fn step_down(&mut self) {

@@ -1,6 +1,6 @@
 //! Each node's loop, which checks its access to the bucket and removes its copies of offloaded content.
 
-use super::{TOPIC, alarm};
+use super::{TOPIC, alarm, health};
 use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
@@ -38,18 +38,15 @@ impl LocalCopies {
 
     async fn check_bucket(&mut self) {
         let Content { remote, store, .. } = &*self.content;
-        let error = remote.checked_bucket(store).await.err().map(|error| match error {
-            FilesError::Bucket(why) => why,
-            error => error.to_string(),
-        });
+        let checked = health::check_bucket(remote, store).await;
         let began = Instant::now();
-        if error.is_none() {
-            let damaged = Vec::from_iter(remote.damaged().keys().copied());
-            for digest in damaged {
-                remote.recheck(digest).await;
-            }
+        if checked.is_ok() {
+            health::recheck_damaged(remote).await;
         }
-        remote.error.set(error);
+        remote
+            .health
+            .error
+            .set(checked.err().map(|error| format!("{error:#}")));
         // Verifying a large object takes a while, and must not become this node's main activity.
         self.check_at = Instant::now() + CHECK_INTERVAL + 10 * began.elapsed();
     }
@@ -72,13 +69,13 @@ impl LocalCopies {
         .await
     }
 
-    async fn remove_redundant(&self, pass: &Pass) -> Result<(), FilesError> {
+    async fn remove_redundant(&self, pass: &Pass) -> anyhow::Result<()> {
         for (digest, object) in self.redundant(pass).await? {
             // A copy that was written or requested after the upload is in use, and stays for the usual grace period.
             let offloaded_ms = pass.now().since(object.since);
             let min_age = Duration::from_millis(offloaded_ms).min(GRACE);
             // The copy may be the last one if the object is damaged, or if this node is configured with another bucket.
-            if self.content.remote.is_intact(digest, object).await? {
+            if health::is_intact(&self.content.remote, digest, object).await? {
                 let store = Arc::clone(&self.content.store);
                 blocking(move || {
                     store
@@ -99,11 +96,11 @@ impl Applier for LocalCopies {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        if Instant::now() >= self.check_at || self.content.remote.error.get().is_some() {
+        if Instant::now() >= self.check_at || self.content.remote.health.error.get().is_some() {
             self.check_bucket().await;
         }
-        pass.set_alarms(TOPIC, self.content.remote.problem().map(alarm).into_iter());
-        if self.content.remote.error.get().is_some() {
+        pass.set_alarms(TOPIC, self.content.remote.health.problem().map(alarm).into_iter());
+        if self.content.remote.health.error.get().is_some() {
             return Ok(Next::new("waiting for the offload bucket"));
         }
         let remote = Arc::clone(&self.content.remote);

@@ -5,6 +5,7 @@
 
 mod cache;
 mod files;
+mod health;
 mod leader;
 mod local_copies;
 pub(crate) mod remote;

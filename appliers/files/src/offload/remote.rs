@@ -1,26 +1,25 @@
 //! Reads offloaded content from the bucket, block by block and through the cache.
 
 use super::cache::{Block, Cache};
-use super::transfer::verify;
+use super::health::{self, Health};
 use super::{Config, SECTION};
 use crate::incoming::blocking;
 use crate::room::Room;
-use crate::store::Store;
+use anyhow::Context;
 use bytes::Bytes;
 use futures::stream::{self, BoxStream, StreamExt};
 use onward_node::{FilesError, Histogram, Live, Metric, NodeContext, OffloadStatus, Reading};
 use onward_s3::Bucket;
-use onward_statemachine::every;
 use onward_statemachine::files::Digest;
-use onward_statemachine::files::bucket::{self, Object, State};
+use onward_statemachine::files::bucket::{self, Object};
 use sha2::{Digest as _, Sha256};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::io;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Instant;
 use tokio::sync::OnceCell;
 use uuid::Uuid;
@@ -29,27 +28,17 @@ use uuid::Uuid;
 const BLOCK_BYTES: u64 = 1 << 20;
 /// How many blocks a sequential read downloads concurrently.
 const READ_AHEAD: usize = 4;
-/// How many offloaded objects must be missing before the bucket counts as the wrong one.
-const PROBES: usize = 3;
-
-/// How many damaged objects are remembered.
-const DAMAGED_MAX: usize = 1000;
-
-const REPAIR: &str = "copy the file of that name from a backup into the bucket";
 
 /// A download, which concurrent readers of the block share.
 type Download = OnceCell<Result<Bytes, FilesError>>;
 
 pub(crate) struct Remote {
-    context: NodeContext,
+    pub(super) context: NodeContext,
     room: Arc<Room>,
     pub(super) settings: Live<Settings>,
     cache: Cache,
     downloads: Mutex<HashMap<Block, Weak<Download>>>,
-    /// The objects that reads have found missing or corrupt, with the error.
-    damaged: Mutex<BTreeMap<Digest, String>>,
-    /// Why the bucket is unusable, as the last check or download found.
-    pub(super) error: Live<Option<String>>,
+    pub(crate) health: Health,
     hits: AtomicU64,
     failures: AtomicU64,
     download_times: Histogram,
@@ -68,10 +57,6 @@ fn directory(cluster: Uuid) -> String {
 
 pub(super) fn path(cluster: Uuid, digest: Digest) -> String {
     format!("{}/{digest}", directory(cluster))
-}
-
-fn bucket_error(error: &anyhow::Error) -> FilesError {
-    FilesError::Bucket(format!("{error:#}"))
 }
 
 /// Splits a range of content into blocks, each with the range inside that block.
@@ -93,8 +78,7 @@ impl Remote {
             settings: Live::default(),
             cache: Cache::open(data_dir)?,
             downloads: Mutex::default(),
-            damaged: Mutex::default(),
-            error: Live::default(),
+            health: Health::default(),
             hits: AtomicU64::new(0),
             failures: AtomicU64::new(0),
             download_times: Histogram::default(),
@@ -107,7 +91,7 @@ impl Remote {
             bucket: config.s3.as_ref().map(open).transpose()?.map(Arc::new),
             config: config.clone(),
         });
-        self.damaged().clear();
+        self.health.damaged().clear();
         Ok(())
     }
 
@@ -117,96 +101,17 @@ impl Remote {
         self.settings.until(|now| now.config != before.config).await;
     }
 
-    fn bucket(&self) -> Result<Arc<Bucket>, FilesError> {
-        self.settings.get().bucket.clone().ok_or_else(|| {
-            let why =
-                "this server has no working `offload.s3` settings; restore them, and check `onward settings`";
-            FilesError::Bucket(why.to_owned())
-        })
-    }
-
-    pub(crate) fn damaged(&self) -> MutexGuard<'_, BTreeMap<Digest, String>> {
-        self.damaged.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn note_damage(&self, digest: Digest, why: &str) {
-        self.failures.fetch_add(1, Relaxed);
-        let mut damaged = self.damaged();
-        if damaged.len() < DAMAGED_MAX && damaged.insert(digest, why.to_owned()).is_none() {
-            tracing::warn!(error = why, "an offloaded object is damaged");
-        }
-    }
-
-    /// Forgets the damage of an object if it is intact again, or no longer needed.
-    pub(super) async fn recheck(&self, digest: Digest) {
-        if let Some(object) = self
-            .object(digest)
-            .filter(|object| object.state != State::Released)
-        {
-            let Ok(bucket) = self.bucket() else { return };
-            if verify(&bucket, &path(object.cluster, digest), digest, object.size)
-                .await
-                .is_err()
-            {
-                return;
-            }
-            self.cache.evict(digest, 0..object.size.div_ceil(BLOCK_BYTES));
-        }
-        self.damaged().remove(&digest);
+    pub(super) fn bucket(&self) -> anyhow::Result<Arc<Bucket>> {
+        let bucket = self.settings.get().bucket.clone();
+        bucket.context(
+            "this server has no working `offload.s3` settings; restore them, and check `onward settings`",
+        )
     }
 
     /// The object from which content can be read, if there is one.
     pub(crate) fn object(&self, digest: Digest) -> Option<Object> {
         let object = self.context.reader.read(|view| bucket::get(view, &digest));
         object.filter(|object| object.state.is_readable())
-    }
-
-    /// Whether an object exists and is not known to be corrupt.
-    pub(super) async fn is_intact(&self, digest: Digest, object: Object) -> Result<bool, FilesError> {
-        if !self.exists(digest, object).await? {
-            self.note_damage(digest, &missing(&*self.bucket()?, object.cluster, digest));
-        }
-        Ok(!self.damaged().contains_key(&digest))
-    }
-
-    /// Whether the bucket has the whole object.
-    async fn exists(&self, digest: Digest, object: Object) -> Result<bool, FilesError> {
-        let last_byte = object.size.saturating_sub(1)..object.size;
-        let found = self
-            .bucket()?
-            .read_range(&path(object.cluster, digest), last_byte)
-            .await;
-        Ok(found.map_err(|error| bucket_error(&error))?.is_some())
-    }
-
-    /// The bucket, after checking that it is reachable and has the data offloaded so far. Uploading to another bucket
-    /// would split the data. `None` if no bucket is configured or needed.
-    pub(super) async fn checked_bucket(&self, store: &Store) -> Result<Option<Arc<Bucket>>, FilesError> {
-        // A lost object that has a local copy must not block its own repair.
-        let is_needed = |(digest, object): &(Digest, Object)| {
-            matches!(object.state, State::Stored | State::Recalling) && store.size(*digest).is_none()
-        };
-        let samples: Vec<_> = self.context.reader.read(|view| {
-            let objects = every(|after| bucket::list(view, after, 100));
-            objects
-                .filter(|row| row.as_ref().map_or(true, is_needed))
-                .take(PROBES)
-                .collect()
-        });
-        let Some(&(first, Object { cluster, .. })) = samples.first() else {
-            let bucket = self.settings.get().bucket.clone();
-            if let Some(bucket) = &bucket {
-                let probed = bucket.read_range("onward-probe", 0..1).await;
-                probed.map_err(|error| bucket_error(&error))?;
-            }
-            return Ok(bucket);
-        };
-        for (digest, object) in samples {
-            if self.exists(digest, object).await? {
-                return self.bucket().map(Some);
-            }
-        }
-        Err(FilesError::Bucket(missing(&*self.bucket()?, cluster, first)))
     }
 
     /// Reads a range of an object. The caller verifies it.
@@ -251,14 +156,16 @@ impl Remote {
 
     /// Evicts a range that failed verification, so that the next read downloads it again, and returns the error.
     pub(crate) fn corrupt(&self, digest: Digest, object: Object, range: Range<u64>) -> FilesError {
+        self.evict(digest, range);
+        self.failures.fetch_add(1, Relaxed);
+        let why = health::corrupt(object.cluster, digest);
+        self.health.note_damage(digest, &why);
+        FilesError::Bucket(why)
+    }
+
+    pub(super) fn evict(&self, digest: Digest, range: Range<u64>) {
         self.cache
             .evict(digest, range.start / BLOCK_BYTES..range.end.div_ceil(BLOCK_BYTES));
-        let why = format!(
-            "object {} does not match its checksum; {REPAIR}",
-            path(object.cluster, digest)
-        );
-        self.note_damage(digest, &why);
-        FilesError::Bucket(why)
     }
 
     /// Reads in a task of its own, so that a slow reader does not stall the others that share its download.
@@ -302,23 +209,12 @@ impl Remote {
 
     async fn download(self: &Arc<Self>, block: Block, object: Object) -> Result<Bytes, FilesError> {
         let (digest, number) = block;
-        let bucket = self.bucket()?;
         let range = number * BLOCK_BYTES..object.size.min((number + 1) * BLOCK_BYTES);
         let began = Instant::now();
-        let found = bucket.read_range(&path(object.cluster, digest), range).await;
-        let bytes = match found {
-            Ok(Some(bytes)) => bytes,
-            Ok(None) => {
-                let why = missing(&bucket, object.cluster, digest);
-                self.note_damage(digest, &why);
-                return Err(FilesError::NotFound { digest, why });
-            }
-            Err(error) => {
-                self.failures.fetch_add(1, Relaxed);
-                self.error.set(Some(format!("{error:#}")));
-                return Err(bucket_error(&error));
-            }
-        };
+        let downloaded = self.get(digest, object, range).await;
+        let bytes = downloaded.inspect_err(|_| {
+            self.failures.fetch_add(1, Relaxed);
+        })?;
         self.download_times.count(began.elapsed());
         let remote = Arc::clone(self);
         blocking(move || {
@@ -332,22 +228,25 @@ impl Remote {
         .await
     }
 
+    /// Requests a range of an object, and records a failure in the bucket's health.
+    async fn get(&self, digest: Digest, object: Object, range: Range<u64>) -> Result<Bytes, FilesError> {
+        let unusable = |error: anyhow::Error| {
+            let why = format!("{error:#}");
+            self.health.error.set(Some(why.clone()));
+            FilesError::Bucket(why)
+        };
+        let bucket = self.bucket().map_err(unusable)?;
+        let found = bucket.read_range(&path(object.cluster, digest), range).await;
+        found.map_err(unusable)?.ok_or_else(|| {
+            let why = health::missing(&bucket, object.cluster, digest);
+            self.health.note_damage(digest, &why);
+            FilesError::NotFound { digest, why }
+        })
+    }
+
     /// Applies a reduced cache limit. This function blocks.
     pub(super) fn trim_cache(&self) {
         self.cache.shrink_to(self.settings.get().config.cache_bytes());
-    }
-
-    /// Why the bucket, or some of its objects, cannot be read.
-    pub(super) fn problem(&self) -> Option<String> {
-        if let Some(error) = &*self.error.get() {
-            return Some(format!("cannot use the offload bucket: {error}"));
-        }
-        let damaged = self.damaged();
-        let first = damaged.values().next()?;
-        Some(format!(
-            "offloaded objects are damaged ({} found): {first}",
-            damaged.len()
-        ))
     }
 
     pub(crate) fn status(&self) -> OffloadStatus {
@@ -357,7 +256,7 @@ impl Remote {
             location: bucket.as_ref().map(|bucket| bucket.url_of(&directory)),
             recall: config.recall,
             after_s: config.after_s,
-            error: self.problem(),
+            error: self.health.problem(),
             cache_bytes: self.cache.bytes(),
             cache_bytes_max: config.cache_bytes(),
         }
@@ -387,13 +286,6 @@ impl Remote {
             ),
         ]
     }
-}
-
-fn missing(bucket: &Bucket, cluster: Uuid, digest: Digest) -> String {
-    format!(
-        "{} does not exist or is truncated; check `offload.s3.bucket` and `offload.s3.prefix`, or {REPAIR}",
-        bucket.url_of(&path(cluster, digest))
-    )
 }
 
 #[cfg(test)]
