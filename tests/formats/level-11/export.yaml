@@ -5362,7 +5362,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.WzNpBK/hello-site/.git
+    repository: /tmp/onward-format.aQkBaD/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5423,7 +5423,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.WzNpBK/hello-site/.git
+    repository: /tmp/onward-format.aQkBaD/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5454,7 +5454,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.WzNpBK/hello-site/.git
+    repository: /tmp/onward-format.aQkBaD/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
