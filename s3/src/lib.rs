@@ -30,8 +30,9 @@ use std::time::Duration;
 use tokio::time::timeout;
 use transport::Transport;
 
-/// The size of a part: 10,000 of them, the most that an object has, are 80 GB.
 const PART_BYTES: usize = 8 << 20;
+/// The size of the largest upload. S3 accepts 10,000 parts.
+pub const OBJECT_BYTES_MAX: u64 = 10_000 * PART_BYTES as u64;
 /// The parts that are under way at once.
 const PARTS_MAX: usize = 2;
 /// How long to try to abort a failed upload.

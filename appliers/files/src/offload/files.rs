@@ -92,7 +92,7 @@ impl Planner<'_> {
         }
         for row in every(|after| files::contents(view, after, PAGE)) {
             let (digest, content) = row?;
-            if content.size > 0
+            if (1..=onward_s3::OBJECT_BYTES_MAX).contains(&content.size)
                 && may_offload(&digest)
                 && bucket::get(view, &digest)?.is_none_or(|object| object.state == State::Uploading)
                 && (self.local_age)(digest).is_some_and(|age| age.as_secs() >= self.config.after_s)
