@@ -106,20 +106,20 @@ fn update_alarm(content: &Content, pass: &Pass) {
 async fn missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
-        let page = content
-            .reader
-            .read(|view| files::contents(view, after.as_ref(), PAGE));
         let content = Arc::clone(content);
         let look = move || {
-            let sizes = page
-                .items
-                .into_iter()
-                .map(|(digest, content)| (digest, content.size));
-            let missing = sizes.filter(|(digest, size)| {
-                !content.reader.read(|view| bucket::is_offloaded(view, digest))
-                    && content.store.size(*digest) != Some(*size)
+            let (mut local, next) = content.reader.read(|view| {
+                let page = files::contents(view, after.as_ref(), PAGE)?;
+                let mut local = Vec::new();
+                for (digest, row) in page.items {
+                    if !bucket::is_offloaded(view, &digest)? {
+                        local.push((digest, row.size));
+                    }
+                }
+                Ok((local, page.next))
             });
-            Ok((missing.collect::<Vec<_>>(), page.next))
+            local.retain(|(digest, size)| content.store.size(*digest) != Some(*size));
+            Ok((local, next))
         };
         // This fails only when the process is ending.
         let Ok((missing, next)) = blocking(look).await else {

@@ -45,7 +45,7 @@ impl LiveSet {
             kept: HashMap::new(),
             seen: pack.until,
         };
-        // Without a root everything is unreferenced: that is no database of ZODB's, and nothing is known of it.
+        // A storage without a root object is not a ZODB database, so its references are unknown.
         if pack.collect && root.is_some_and(|(_, record)| record.size().is_some()) {
             marked.reachable = Some(HashSet::new());
             marked.mark(vec![Oid(0)])?;
@@ -178,7 +178,7 @@ impl LiveSet {
         }
     }
 
-    /// Revisions that can go, of transactions after `after`, and where to go on.
+    /// The removable revisions of the transactions after `after`, and the tid to resume from.
     pub(crate) fn garbage(&self, mut after: Option<Tid>) -> (Vec<Removal>, Option<Tid>) {
         let (mut removals, mut count) = (Vec::new(), 0);
         let start = after.unwrap_or(Tid::NONE);

@@ -4,7 +4,7 @@
 //! member. References keep content: the names of files, and **holders**, by which other areas keep content that needs
 //! no name.
 //!
-//! Whoever proposes a reference ensures first that a majority of the members has the content. Later, the content may
+//! Before proposing a reference, the caller ensures that a majority of the members has the content. Later, the content may
 //! move to a [`bucket`].
 
 pub mod bucket;

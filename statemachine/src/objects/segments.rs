@@ -1,7 +1,7 @@
 //! Segments: immutable files with the data of many revisions, which replace the rows that held that data.
 //!
-//! A revision keeps its [`DataLocation`]. If the rows at that location are gone, an extent says where in a segment the
-//! data is. A holder of [`crate::files`] keeps the segment for as long as it has an extent.
+//! A revision keeps its [`DataLocation`]. If the rows at that location are gone, an extent locates the data in a
+//! segment. A holder of [`crate::files`] keeps the segment for as long as it has an extent.
 
 use super::command::{Refusal, Reply, refuse};
 use super::tid::Newest;
