@@ -49,7 +49,7 @@ fn clevis_opens_a_disk_until_the_machine_is_locked_or_retired() {
     last.kill();
     cluster.kill(3);
     assert!(!unlocks(&cluster));
-    let _first = cluster.revive(1);
+    let _first = cluster.spawn(cluster.node(1), &[]);
     eventually("one server unlocks the disk", || unlocks(&cluster));
 
     let _second = cluster.revive(2);

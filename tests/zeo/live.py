@@ -93,9 +93,9 @@ class Original:
     def await_follower(self):
         eventually(lambda: self.imported().get("tid") == self.storage.lastTransaction().hex())
 
-    def export(self):
+    def export(self, *flags):
         file, blobs = DIRECTORY / f"{self.name}-export.fs", DIRECTORY / f"{self.name}-export.blobs"
-        subprocess.run(onward("export", file, "--storage", self.name, "--blobs", blobs), check=True)
+        subprocess.run(onward("export", file, "--storage", self.name, "--blobs", blobs, *flags), check=True)
         for blob in self.blobs.rglob("*.blob"):
             assert filecmp.cmp(blob, blobs / blob.relative_to(self.blobs), shallow=False), blob
         return file
@@ -155,7 +155,9 @@ def a_pack_of_the_original_is_followed():
         file.write(b"\x04 the server crashed")
     subprocess.run(original.command("--finish"), check=True)
     os.truncate(original.file, committed)
-    source, copy = (FileStorage(str(file), read_only=True) for file in (original.file, original.export()))
+    # A pack can overtake the upload of a blob that it removes. `export` still compares every blob that the original has.
+    exported = original.export("--without-blobs")
+    source, copy = (FileStorage(str(file), read_only=True) for file in (original.file, exported))
     assert source.lastTransaction() == copy.lastTransaction()
     for record in (record for entry in source.iterator() for record in entry if record.data):
         assert copy.loadSerial(record.oid, record.tid) == record.data

@@ -139,7 +139,14 @@ impl<'a> Importer<'a> {
                 )));
             }
             self.sent_at = Some(Instant::now());
-            self.totals.blobs += blobs::upload(session, storage, increment.blobs).await?.0;
+            let (sent, gone) = blobs::upload(session, storage, increment.blobs).await?;
+            if gone > 0 {
+                session.output.message(&format!(
+                    "a pack of the original removed {} of past revisions before they were imported; pack storage `{storage}` after the move to drop these revisions too",
+                    count(gone, "blob")
+                ));
+            }
+            self.totals.blobs += sent;
             self.totals.transactions += increment.transactions;
             self.totals.tid = imported.tid;
             self.tid = self.tid.max(increment.last.tid);
