@@ -18,6 +18,7 @@ use onward_appliers_deployments as deployments;
 use onward_appliers_deployments::config::{Apps, Git, Ingress};
 use onward_appliers_files as files;
 use onward_appliers_machines::{netbox, power};
+use onward_appliers_notifications as notifications;
 use onward_cli::text;
 use onward_servers_dhcp as dhcp;
 use onward_servers_dns as dns;
@@ -101,6 +102,9 @@ pub struct Config {
     /// The settings of the synchronization from NetBox.
     #[serde(skip_serializing_if = "netbox::Config::is_default")]
     pub netbox: netbox::Config,
+    /// When and how alarms are notified.
+    #[serde(skip_serializing_if = "notifications::Config::is_default")]
+    pub alarms: notifications::Config,
     /// The settings of the TFTP server, from which firmware loads files.
     pub tftp: tftp::Config,
     /// The settings of the DNS server.
@@ -232,6 +236,7 @@ impl Default for Config {
             dhcp: dhcp::Config::default(),
             bmc: power::Config::default(),
             netbox: netbox::Config::default(),
+            alarms: notifications::Config::default(),
             tftp: tftp::Config::default(),
             dns: dns::Config::default(),
             zeo: zeo::Config::default(),
@@ -410,6 +415,7 @@ impl Config {
         self.dhcp.check()?;
         self.etcd.check().map_err(Error::msg)?;
         self.netbox.check().map_err(Error::msg)?;
+        self.alarms.check().map_err(Error::msg)?;
         self.acme.check().map_err(Error::msg)?;
         self.upgrade.check().map_err(Error::msg)?;
         self.sso.check().map_err(Error::msg)?;

@@ -32,6 +32,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("DNS and services", &["dns", "service", "wait"]),
     ("Data", &["kv", "file", "object", "offload"]),
     ("Manifests", &["plan", "apply", "export"]),
+    ("Alarms", &["alarm", "channel"]),
     ("History", &["event", "why", "diff", "revert"]),
     (
         "Cluster",

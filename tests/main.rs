@@ -43,6 +43,7 @@ mod moving;
 mod names;
 mod netboot;
 mod networks;
+mod notifications;
 mod objects;
 mod observability;
 mod offload;

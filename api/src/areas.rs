@@ -73,6 +73,7 @@ areas! {
     Certificates "certificates" = Certificates;
     Pushes "pushes" = Pushes;
     Networks "networks" = Networks, ServiceAddresses;
+    Alarms "alarms" = Alarms;
 }
 
 /// A change of retention is shown as a system event, because watchers expect a key in every key-value event.
@@ -92,6 +93,9 @@ fn retention_event(event: &Event) -> Option<wire::SystemEvent> {
 pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
     if view.is_whole() {
         return true;
+    }
+    if let Event::Alarms(event) = event {
+        return crate::alarms::shows_event(view, event);
     }
     let mut subjects = BTreeSet::new();
     affected_objects(event, &mut subjects);

@@ -2,7 +2,7 @@
 
 use crate::server::access;
 use crate::wire::manifest::{self, Declaration};
-use crate::wire::{Invalid, ipam, latest, netboot, networks, pools, settings, zones};
+use crate::wire::{Invalid, alarms, ipam, latest, netboot, networks, pools, settings, zones};
 use onward_access::AuthorizedView;
 use onward_statemachine::{Command, Fault, Revision, View};
 use serde_json::Value;
@@ -164,4 +164,5 @@ kinds! {
     Kv "kv": manifest::Pair;
     NodePool "node_pool": pools::Spec;
     App "app": manifest::App;
+    Channel "channel": alarms::Spec;
 }

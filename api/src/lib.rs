@@ -18,6 +18,7 @@
 //! See [`Limits`] for request limits. Each area of `onward-statemachine` defines the limits of its commands.
 
 mod access;
+mod alarms;
 mod areas;
 mod batch;
 mod certificates;
@@ -48,7 +49,9 @@ mod teams;
 #[cfg(test)]
 mod tests;
 
+pub use alarms::survey::alarm_survey;
 pub use convert::ConvertFrom;
+pub use deployments::metrics::Recorder as AppMetrics;
 pub use onward_api_client::{backup, client, wire};
 pub use router::{boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};

@@ -34,7 +34,7 @@ pub fn router(dependencies: Dependencies) -> Router {
 }
 
 /// The rules of commands that depend on the settings of this node.
-fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
+pub(crate) fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
     deployments::kubernetes::check(app, commands)?;
@@ -113,7 +113,10 @@ pub(crate) fn routes() -> Routes {
         deployments::backups::routes,
         deployments::commands::routes,
         deployments::data::routes,
+        deployments::deploys::routes,
+        deployments::env_file::routes,
         deployments::figures::routes,
+        deployments::metrics::routes,
         deployments::jobs::routes,
         deployments::jobs::tasks::routes,
         deployments::logs::routes,
@@ -129,6 +132,7 @@ pub(crate) fn routes() -> Routes {
         manifest::routes,
         search::routes,
         summary::routes,
+        crate::alarms::routes,
     ];
     modules.iter().fold(Routes::new(), |routes, add| add(routes))
 }

@@ -109,6 +109,10 @@ pub(crate) struct ServiceAddress(pub(crate) std::net::IpAddr);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct NodePoolName(pub(crate) String);
 
+/// The name of a notification channel.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ChannelName(pub(crate) String);
+
 /// The name of a certificate.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct CertificateName(pub(crate) String);
@@ -248,6 +252,7 @@ subjects! {
     Zone(Zone);
     Certificate(CertificateName);
     Team(Team);
+    Channel(ChannelName);
 }
 
 #[cfg(test)]

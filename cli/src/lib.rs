@@ -47,6 +47,15 @@ commands! {
         /// Show the health of the whole site, most serious problems first
         #[command(after_help = examples!["status", "status -o wide   show all alarms and DHCP pools", "status --at 1200 -o json"])]
         Status(()) => site::status::status,
+        /// List and silence alarms
+        #[command(subcommand, visible_alias = "alarms", after_help = examples!["alarm list", "alarm silence app/shop --for 2h"])]
+        Alarm(site::alarms::Command) => site::alarms::run,
+        /// Send alarms and failed deploys to email, Slack, a webhook or Alertmanager
+        #[command(subcommand, visible_alias = "channels", after_help = examples![
+            "channel set chat --type slack --secret slack-url",
+            "channel test chat",
+        ])]
+        Channel(site::channels::Command) => site::channels::run,
         /// Open the web console in a browser and sign in
         #[command(after_help = examples!["console", "console --no-open   only print the link"])]
         Console(site::console::Console) => site::console::run,

@@ -33,7 +33,8 @@ pub trait Secrets: Send + Sync {
     ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>>;
 
     /// A secret that the servers keep for themselves, from this node's current state: writes nothing to the log, and so
-    /// needs no leader. For other secrets, use it only to notice a change.
+    /// needs no leader. Notification channels use it too, because they must report a lost
+    /// quorum. For other secrets, use it only to notice a change.
     fn own(&self, name: &str) -> Result<Unsealed, CallError>;
 
     /// The command that stores a secret for the servers' own use.

@@ -2,7 +2,7 @@
 
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Detection, Findings, Name};
+use onward_statemachine::deployments::apps::{Detection, Findings, Name, SourceId};
 use onward_statemachine::deployments::instances::{LaunchResult, Progress, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs, releases};
@@ -118,6 +118,12 @@ pub enum Report {
         app: Name,
         requested: Revision,
         reason: String,
+    },
+    CommitRead {
+        app: Name,
+        commit: SourceId,
+        author: String,
+        subject: String,
     },
 }
 

@@ -16,7 +16,7 @@ A configuration file can also override a site setting for one server, with `list
 precedence is: command-line flag, configuration file, site setting, default.";
 
 /// Each heading with the sections of the configuration file that it covers.
-const GROUPS: [(&str, &[&str]); 10] = [
+const GROUPS: [(&str, &[&str]); 11] = [
     ("Server and HTTP API", &["", "http", "disk"]),
     ("Single sign-on", &["sso"]),
     ("Apps", &["apps", "git"]),
@@ -26,6 +26,7 @@ const GROUPS: [(&str, &[&str]); 10] = [
     ("etcd API", &["etcd"]),
     ("ZODB", &["zeo"]),
     ("Files and backups", &["files", "offload", "backup"]),
+    ("Notifications", &["alarms"]),
     ("Raft and upgrades", &["peer", "upgrade"]),
 ];
 

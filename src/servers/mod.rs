@@ -4,6 +4,7 @@
 //! with the handles of those that it needs, so a wrong order, or a handle that the API lacks, does not compile. It puts the
 //! settings of the log in force before anything answers.
 
+mod alarms;
 mod etcd;
 mod listeners;
 mod parts;
@@ -24,7 +25,7 @@ use onward_access::{
     CertificateFiles, DiskKeys, KeyRetirement, KeyRing, Renewal, Required, SharedAuthority, SiteCertificates,
     SiteKeys,
 };
-use onward_api::{Dependencies, Hosts};
+use onward_api::{AppMetrics, Dependencies, Hosts};
 use onward_appliers_addresses::{self as addresses, Assigner};
 use onward_appliers_backups::{self as backups, Destination};
 use onward_appliers_certificates::Orders;
@@ -33,6 +34,7 @@ use onward_appliers_dns::{Catalogs, Maintenance, Notifier, SecondaryZones};
 use onward_appliers_files as files;
 use onward_appliers_machines::agents::MachineAgents;
 use onward_appliers_machines::{netbox, power, reboots, unreachable};
+use onward_appliers_notifications as notifications;
 use onward_appliers_objects::{LostTransactions, Packs};
 use onward_appliers_services::{Checks, Compaction, Expiry, LeaseExpiry};
 use onward_node::applier::{self, Applier};
@@ -279,6 +281,14 @@ impl Bound {
             node.spawn(acceptor.run());
         }
 
+        let app_metrics = Arc::new(AppMetrics::open(
+            &own.data_dir,
+            context(),
+            apps.host.apps(),
+            agents.clone(),
+        ));
+        node.spawn(app_metrics.clone().run());
+
         let api = Dependencies {
             proposer: node.context.for_clients().proposer,
             reader: context().reader,
@@ -289,6 +299,8 @@ impl Bound {
             logs: Some(apps.logs()),
             commands: Some(apps.commands()),
             apps: Some(apps.host.apps()),
+            app_metrics: Some(app_metrics),
+            channel_tester: Some(node.channel_tester()),
             images: Some(apps.images()),
             kubernetes: Some(apps.kubernetes()),
             agents,
@@ -316,6 +328,7 @@ impl Bound {
             limits: onward_api::Limits::default(),
             shutdown: node.stop.clone(),
         };
+        node.start_alarms(api.clone());
         let open = http::open::router(&node.context.for_clients(), &api, node.config.clone(), queries);
         let https = self.https.map(|tls| Https {
             tls,
@@ -562,6 +575,9 @@ fn check_content(command: &Command) -> Result<(), String> {
             boot::check_template(source).map_err(|error| error.to_string())
         }
         Command::Networks(networks::Command::Set { spec, .. }) => dhcp::check_options(spec),
+        Command::Alarms(onward_statemachine::alarms::Command::SetChannel { spec, .. }) => {
+            notifications::check(spec)
+        }
         Command::Pools(pools::Command::Set { spec, .. }) => deployments::check_pool(spec),
         _ => Ok(()),
     }

@@ -81,6 +81,8 @@ areas! {
     Pools: deployments::pools;
     /// The rollout of a release of Onward itself.
     Upgrades: upgrades;
+    /// Alarms and their notifications.
+    Alarms: alarms;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -302,3 +302,17 @@ pub const OBJECT_SEGMENTS: u8 = 0x8a;
 pub const OBJECT_OFFLOAD_PROGRESS: u8 = 0x8b;
 /// The total size of all object data that was ever offloaded, one row.
 pub const OBJECT_BYTES_OFFLOADED: u8 = 0x8c;
+
+/// The alarms that have started and not ended, by ID.
+pub const ALARMS: u8 = 0x8d;
+/// Notification channels by name.
+pub const CHANNELS: u8 = 0x8e;
+/// Undelivered notifications, by (channel, number).
+pub const NOTIFICATIONS: u8 = 0x8f;
+/// Silences by target.
+pub const SILENCES: u8 = 0x90;
+/// How far failed deploys have been reported, one row.
+pub const DEPLOYS_REPORTED: u8 = 0x91;
+
+/// The authors and subjects of commits, by (app, commit).
+pub const COMMITS: u8 = 0x92;

@@ -20,6 +20,7 @@
 //! - HTTP API types are defined in `api/` and are never written to the log.
 
 pub mod access;
+pub mod alarms;
 pub mod apply;
 mod areas;
 pub mod certificates;

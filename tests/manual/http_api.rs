@@ -36,8 +36,9 @@ An error response is a [Problem](#problem) with the media type `application/prob
 is stable, and its `detail` field explains the error. `GET /v1/errors` also lists the codes.";
 
 /// Each OpenAPI tag with its heading.
-const TAGS: [(&str, &str); 13] = [
+const TAGS: [(&str, &str); 14] = [
     ("deployments", "App endpoints"),
+    ("alarms", "Alarm and notification endpoints"),
     ("machines", "Machine endpoints"),
     ("services", "DNS and service endpoints"),
     ("kv", "Key-value endpoints"),

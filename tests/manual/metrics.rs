@@ -31,7 +31,10 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 
 /// Each heading with the prefixes of its metrics, without `onward_`. The first match wins.
 const GROUPS: [(&str, &[&str]); 13] = [
-    ("Alarms and certificates", &["alarms", "certificate_"]),
+    (
+        "Alarms and certificates",
+        &["alarms", "notifications_", "certificate_"],
+    ),
     ("Apps", &["app_", "job_"]),
     ("Agents", &["agent", "node_pool_"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),

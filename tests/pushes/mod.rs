@@ -70,7 +70,7 @@ impl Clone {
     }
 
     /// Whether git succeeds, and both of its outputs.
-    fn try_git(&self, line: &str) -> (bool, String) {
+    pub fn try_git(&self, line: &str) -> (bool, String) {
         let mut git = Command::new("git");
         git.args(words(line))
             .current_dir(self.path())

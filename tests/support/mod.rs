@@ -126,9 +126,15 @@ impl Cluster {
 
     /// As [`Cluster::start`], with the keys that secrets and add-ons require.
     pub fn start_with_keys(count: usize) -> Cluster {
+        Cluster::start_with_keys_and(count, &[])
+    }
+
+    /// As [`Cluster::start_with_keys`], with these variables in the environment of all nodes.
+    pub fn start_with_keys_and(count: usize, environment: &[(&str, &str)]) -> Cluster {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let arguments = ["--nodes", &count.to_string(), "--base-port", "0"];
-        Cluster::launch(dir, &arguments, Vec::new())
+        let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
+        Cluster::launch(dir, &arguments, environment.iter().map(owned).collect())
     }
 
     fn launch(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {

@@ -119,6 +119,9 @@ declare! {
     APP_DATA_GIVE_UP = DELETE "/v1/apps/{app}/data";
 
     APP_FIGURES = GET "/v1/app-figures";
+    APP_METRICS = GET "/v1/apps/{app}/metrics";
+    APP_DEPLOYS = GET "/v1/apps/{app}/deploys";
+    APP_ENV_FILE = POST "/v1/apps/{app}/env-file";
 
     APP_ROLLOUT_PLAN = GET "/v1/apps/{app}/rollout-plan";
     APP_DEPLOY = POST "/v1/apps/{app}/deploy";
@@ -215,6 +218,7 @@ declare! {
     ASSET_RELEASE = POST "/v1/assets/{name}/release";
     ASSET_ROLL_BACK = POST "/v1/assets/{name}/rollback";
 
+    BOOT_DOCUMENTS = GET "/v1/machines/{serial}/boot";
     BOOT_ANNOUNCE = POST "/v1/machines/{serial}/boot";
     BOOT_ONCE_SET = PUT "/v1/machines/{serial}/boot/{document}";
     BOOT_ONCE_CLEAR = DELETE "/v1/machines/{serial}/boot/{document}";
@@ -361,6 +365,16 @@ declare! {
 
     SETTINGS_GET = GET "/v1/settings";
     SETTINGS_CHANGE = POST "/v1/settings";
+
+    ALARM_LIST = GET "/v1/alarms";
+    SILENCE_LIST = GET "/v1/silences";
+    SILENCE_SET = PUT "/v1/silences/{*target}";
+    SILENCE_DELETE = DELETE "/v1/silences/{*target}";
+    CHANNEL_LIST = GET "/v1/channels";
+    CHANNEL_GET = GET "/v1/channels/{name}";
+    CHANNEL_SET = PUT "/v1/channels/{name}";
+    CHANNEL_DELETE = DELETE "/v1/channels/{name}";
+    CHANNEL_TEST = POST "/v1/channels/{name}/test";
 
     SUMMARY = GET "/v1/summary";
     SUMMARY_OF_NODE = GET "/v1/summary/node";

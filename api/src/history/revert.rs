@@ -348,6 +348,7 @@ impl Return {
             | Subject::AddressPlan(_)
             | Subject::Network(_)
             | Subject::NodePool(_)
+            | Subject::Channel(_)
             | Subject::ServiceAddress(_) => {
                 self.reversal.stays.push(stays(
                     "did not exist at that revision, but a revert never deletes this kind of object; \

@@ -1,10 +1,12 @@
 //! `/v1/search`: objects of all kinds by a part of a name or an address.
 //!
-//! There is no index: the kinds of which a site has thousands are read through. Keys and files, of which it may have millions,
-//! are found by the beginning of their names.
+//! There is no index: the kinds of which a site has thousands are read through. Of keys, files and DNS records it may have
+//! millions. Keys and files are found by the beginning of their names, and the first few thousand by any part.
 
 mod folders;
+pub(crate) mod records;
 
+use crate::convert::ConvertFrom;
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -13,30 +15,36 @@ use crate::server::params::query;
 use crate::server::problem::QUERY_INVALID;
 use crate::server::request::{Fresh, Params};
 use crate::wire::search::{Match, Matches};
+use crate::wire::zones::Records;
 use folders::{Next, Position, next_file, next_key};
 use onward_access::AuthorizedView;
-use onward_statemachine::deployments::apps;
+use onward_statemachine::deployments::{agents, apps, pools};
 use onward_statemachine::dns::zones;
-use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::{self, Selector};
-use onward_statemachine::services::catalog;
-use onward_statemachine::{Fault, access, every, objects, secrets};
+use onward_statemachine::machines::{leases, netboot, networks};
+use onward_statemachine::services::{addresses, catalog};
+use onward_statemachine::{Fault, access, alarms, every, objects, secrets, teams};
+use records::RecordSearch;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 const MATCHES_DEFAULT: u64 = 20;
 const MATCHES_MAX: u64 = 500;
 const PAGE_ROWS: usize = 1000;
+/// The number of keys, and of files, that are searched by any part of their names.
+const SCANNED_MAX: usize = 5000;
 
 endpoints! {
     tag "search", and folders::routes;
 
-    /// Search by partial name, host, MAC address or IP address (keys and files match by prefix)
+    /// Search by partial name, host, MAC address or IP address (beyond the first 5000, keys and files match by prefix)
     SEARCH => search,
         Any(Read), query<Words>, answer<Matches>;
 }
 
 query! {
     Words {
-        /// Text to search for. Case-insensitive, except for keys and files.
+        /// Text to search for. Case-insensitive, except for prefixes of keys and files.
         q: Option<String>,
         /// Maximum number of results, from 1 to 500. Defaults to 20.
         limit: Option<u64>,
@@ -63,8 +71,10 @@ async fn search(app: App, Params(words): Params<Words>) -> Answer {
         };
         search.machines()?;
         search.names()?;
-        search.by_beginning(Kind::Kv, next_key, text, limit)?;
-        search.by_beginning(Kind::File, next_file, text, limit)?;
+        search.leaves(Kind::Kv, next_key, text, limit)?;
+        search.leaves(Kind::File, next_file, text, limit)?;
+        search.records(limit)?;
+        search.infrastructure()?;
         search.found.sort_by_key(|(fit, _)| *fit);
         Ok(Matches {
             more: search.found.len() > limit,
@@ -97,6 +107,25 @@ struct Search<'a> {
 impl Search<'_> {
     /// Takes an object whose name, or one of whose `other` names, has the text.
     fn consider(&mut self, kind: Kind, name: &str, other: impl IntoIterator<Item = String>) {
+        if let Some((fit, by)) = self.best_fit(name, other)
+            && self.view.may_read(kind, name.as_bytes())
+        {
+            self.add(fit, format!("{kind}/{name}"), by);
+        }
+    }
+
+    /// As [`Search::consider`], for an object that the caller may see and that roles do not name.
+    fn consider_as(&mut self, kind: &str, name: &str, other: Option<String>) {
+        if let Some((fit, by)) = self.best_fit(name, other) {
+            self.add(fit, format!("{kind}/{name}"), by);
+        }
+    }
+
+    fn add(&mut self, fit: Fit, object: String, by: String) {
+        self.found.push((fit, Match { object, by }));
+    }
+
+    fn best_fit(&self, name: &str, other: impl IntoIterator<Item = String>) -> Option<(Fit, String)> {
         let fit = |by: String| {
             let lower = by.to_lowercase();
             let fit = match lower.find(&self.text)? {
@@ -106,20 +135,11 @@ impl Search<'_> {
             };
             Some((fit, by))
         };
-        let best = [name.to_owned()]
+        [name.to_owned()]
             .into_iter()
             .chain(other)
             .filter_map(fit)
-            .min_by_key(|(fit, _)| *fit);
-        if let Some((fit, by)) = best.filter(|_| self.view.may_read(kind, name.as_bytes())) {
-            self.found.push((
-                fit,
-                Match {
-                    object: format!("{kind}/{name}"),
-                    by,
-                },
-            ));
-        }
+            .min_by_key(|(fit, _)| *fit)
     }
 
     fn machines(&mut self) -> Result<(), Fault> {
@@ -188,14 +208,104 @@ impl Search<'_> {
         Ok(())
     }
 
-    fn by_beginning(&mut self, kind: Kind, next: Next, text: &str, limit: usize) -> Result<(), Fault> {
-        let mut position = Position::Start;
-        for _ in 0..=limit {
-            let Some(leaf) = next(self.view, text.as_bytes(), &position)? else {
-                break;
-            };
-            self.consider(kind, &String::from_utf8_lossy(&leaf.name), None);
-            position = Position::After(leaf.name);
+    fn leaves(&mut self, kind: Kind, next: Next, text: &str, limit: usize) -> Result<(), Fault> {
+        let mut names = BTreeSet::new();
+        for (prefix, count) in [(text, limit + 1), ("", SCANNED_MAX)] {
+            let mut position = Position::Start;
+            for _ in 0..count {
+                let Some(leaf) = next(self.view, prefix.as_bytes(), &position)? else {
+                    break;
+                };
+                names.insert(String::from_utf8_lossy(&leaf.name).into_owned());
+                position = Position::After(leaf.name);
+            }
+        }
+        for name in names {
+            self.consider(kind, &name, None);
+        }
+        Ok(())
+    }
+
+    fn records(&mut self, limit: usize) -> Result<(), Fault> {
+        let view = self.view;
+        let mut search = RecordSearch::new(&self.text);
+        for zone in every(|after| zones::list(view, after, PAGE_ROWS)) {
+            let (name, zone) = zone?;
+            // A part of the zone's own name would match all of its records.
+            if !view.may_read(Kind::Zone, name.to_string().as_bytes())
+                || name.to_string().contains(&self.text)
+            {
+                continue;
+            }
+            for set in search.find(view, &zone.content(&name), limit + 1)? {
+                let Records {
+                    name: owner,
+                    kind,
+                    data,
+                    ..
+                } = Records::convert_from(set);
+                let owner = owner.trim_end_matches('.');
+                let fit = self
+                    .best_fit(owner, data.clone())
+                    .map_or(Fit::Part, |(fit, _)| fit);
+                self.add(
+                    fit,
+                    format!("record/{name}/{owner}"),
+                    format!("{kind} {}", data.join(", ")),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    fn infrastructure(&mut self) -> Result<(), Fault> {
+        let view = self.view;
+        let address = self.text.parse::<IpAddr>().ok();
+        let containing = address
+            .map(|address| networks::containing(view, address))
+            .transpose()?
+            .flatten();
+        for networks::Network { spec, .. } in networks::list(view, None, usize::MAX)?.items {
+            let is_in = containing
+                .as_ref()
+                .is_some_and(|network| network.name == spec.name);
+            if let Some((fit, by)) = self
+                .best_fit(&spec.name, Some(spec.cidr.to_string()))
+                .or(is_in.then(|| (Fit::Part, spec.cidr.to_string())))
+                && view.may_read(Kind::Network, spec.name.as_bytes())
+            {
+                self.add(fit, format!("network/{}", spec.name), by);
+            }
+        }
+        for row in addresses::all(view)? {
+            let address = row.spec.address.to_string();
+            if view.may_read(Kind::Network, address.as_bytes()) {
+                self.consider_as("service_address", &address, None);
+            }
+        }
+        if let Some(address) = address.filter(|_| view.may_read(Kind::Machine, b""))
+            && leases::get(view, address)?.is_some()
+        {
+            self.consider_as("lease", &address.to_string(), None);
+        }
+        for team in every(|after| teams::list(view, after, PAGE_ROWS)) {
+            self.consider(Kind::Team, &team?.0, None);
+        }
+        if view.may_read(Kind::Cluster, b"") {
+            for (node, agent) in agents::list(view)? {
+                self.consider_as("node", &node.to_string(), Some(agent.name));
+            }
+            for pool in pools::list(view)? {
+                self.consider_as("node_pool", &pool.spec.name, None);
+            }
+            for channel in alarms::channels(view)? {
+                self.consider_as("channel", &channel.spec.name, None);
+            }
+        }
+        if view.may_read(Kind::Settings, b"") {
+            for setting in onward_node::settings::OF_THE_SITE {
+                self.consider_as("setting", setting.name, None);
+            }
         }
         Ok(())
     }

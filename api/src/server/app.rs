@@ -77,6 +77,9 @@ pub struct Dependencies {
     pub agents: Option<Arc<dyn Agents>>,
     /// The traffic and the ports of apps on this node.
     pub apps: Option<Arc<dyn Apps>>,
+    /// This server's share of the apps' recent metrics.
+    pub app_metrics: Option<Arc<crate::AppMetrics>>,
+    pub channel_tester: Option<Arc<dyn onward_node::ChannelTester>>,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,
     /// The certificates for HTTPS, with the keys that seal them.
@@ -143,6 +146,8 @@ impl Dependencies {
             kubernetes: None,
             agents: None,
             apps: None,
+            app_metrics: None,
+            channel_tester: None,
             repositories: None,
             https: None,
             files: None,

@@ -96,7 +96,7 @@ macro_rules! refusals {
 refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
-    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades
+    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades, Alarms
 }
 
 /// Every code that the API answers with, those of the edge first.
@@ -122,6 +122,8 @@ edge_codes! {
     SETTINGS_CUT_OFF = 409 "settings_cut_off";
     /// The release has no trusted signature, has expired, or is older than the running version.
     RELEASE_REJECTED = 400 "upgrade_release_rejected";
+    /// The receiver of a test notification did not accept it.
+    NOTIFICATION_FAILED = 424 "notification_failed";
     /// A query parameter is unknown or invalid.
     QUERY_INVALID = 400 "query_invalid";
     /// A path segment is invalid.

@@ -1,10 +1,13 @@
 //! The part of a summary that the log has: counts, and the alarms that follow from them.
 
+use super::collector::{Collector, few, findings};
+use crate::alarms::finding::{Action, Finding};
 use crate::deployments::apps::condition;
 use crate::deployments::{data, jobs};
 use crate::machines::names::describe;
-use crate::wire::summary::{self, Alarm, Pool, Space, Summary, Tally};
+use crate::wire::summary::{Pool, Space, Summary, Tally};
 use onward_node::settings::pool_range;
+use onward_statemachine::alarms::Severity::{Critical, Warning};
 use onward_statemachine::deployments::{apps, instances};
 use onward_statemachine::dns::zones::{self, SIGNED_FOR, Zone};
 use onward_statemachine::machines::progress::{self, Stage};
@@ -18,37 +21,37 @@ use std::net::{IpAddr, Ipv4Addr};
 
 /// The rows that are read at once.
 const PAGE: usize = 1000;
-/// The most objects of a kind that have an alarm each; the others share one.
-const ALARMS_MAX: usize = 3;
 /// From which share on a pool or a quota is nearly used up, in percent.
 const NEARLY_FULL: u64 = 90;
 
 const DAY_MS: u64 = 24 * 3_600_000;
 
 /// Counts everything, as it is at `now`.
-pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
+pub(super) fn census(view: &dyn View, now: Millis, raised: &mut Collector) -> Result<Summary, Fault> {
     let mut summary = Summary::default();
     let (agents, alarms) = crate::deployments::agents::census(view)?;
     summary.agents = agents;
-    summary.raise_few("agents", alarms, "onward node list");
+    raised.raise_few("agents", Warning, alarms, "onward node list");
     let (node_pools, alarms) = crate::deployments::pools::status::census(view, now)?;
     summary.node_pools = node_pools;
-    summary.raise_few("agents", alarms, "onward node pool list");
-    count_apps(view, &mut summary)?;
-    let addresses = count_machines(view, now, &mut summary)?;
-    count_pools(view, now, &addresses, &mut summary)?;
-    summary.raise_few(
+    raised.raise_few("agents", Warning, alarms, "onward node pool list");
+    count_apps(view, &mut summary, raised)?;
+    let addresses = count_machines(view, now, &mut summary, raised)?;
+    count_pools(view, now, &addresses, &mut summary, raised)?;
+    raised.raise_few(
         "networks",
+        Warning,
         crate::machines::networks::usage::alarms(view, now)?,
         "onward network list",
     );
-    count_zones(view, now, &mut summary)?;
-    count_services(view, &mut summary)?;
-    count_space(view, &mut summary)?;
+    count_zones(view, now, &mut summary, raised)?;
+    count_services(view, &mut summary, raised)?;
+    count_space(view, &mut summary, raised)?;
     let site = settings::site(view)?;
     summary.settings = site.values.len() as u64;
-    summary.raise(
+    raised.raise(
         "settings",
+        Warning,
         crate::settings::alarms::alarms(&site, &settings::reports(view)?),
     );
     summary.notes.extend(site.objection.map(|objection| {
@@ -59,75 +62,56 @@ pub(crate) fn census(view: &dyn View, now: Millis) -> Result<Summary, Fault> {
         } = objection;
         format!("node {node} reverted the settings change at revision {revision}: {reason}")
     }));
-    summary.rank();
     Ok(summary)
-}
-
-/// Adds alarms to a [`Summary`].
-pub(super) trait RaiseAlarms {
-    fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>);
-    /// Raises only the first few of many alarms, and one that names the command `list` for the rest.
-    fn raise_few(&mut self, topic: &str, texts: Vec<String>, list: &str);
-    /// Puts the gravest alarms first.
-    fn rank(&mut self);
-}
-
-impl RaiseAlarms for Summary {
-    fn raise(&mut self, topic: &str, texts: impl IntoIterator<Item = String>) {
-        self.alarms
-            .extend(texts.into_iter().map(|text| Alarm::new(topic, text)));
-    }
-
-    fn raise_few(&mut self, topic: &str, mut texts: Vec<String>, list: &str) {
-        if texts.len() > ALARMS_MAX + 1 {
-            let more = texts.split_off(ALARMS_MAX).len();
-            texts.push(format!("{more} more similar alarms: see `{list}`"));
-        }
-        self.raise(topic, texts);
-    }
-
-    fn rank(&mut self) {
-        let topics = summary::TOPICS;
-        self.alarms
-            .sort_by_key(|alarm| topics.iter().position(|topic| *topic == alarm.topic));
-    }
 }
 
 fn percent(part: u64, whole: u64) -> u64 {
     part.saturating_mul(100).checked_div(whole).unwrap_or(100)
 }
 
-fn count_apps(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+fn count_apps(view: &dyn View, summary: &mut Summary, raised: &mut Collector) -> Result<(), Fault> {
     let conditions = instances::conditions(view)?;
     let count =
         every(|after| apps::list(view, after, PAGE)).try_fold(0, |count, app| app.map(|_| count + 1))?;
     let failing = conditions.iter().filter(|app| app.trouble.is_some()).count() as u64;
     summary.apps = Tally { count, failing };
     let texts = |alarms: Vec<(apps::Name, String)>| Vec::from_iter(alarms.into_iter().map(|(_, text)| text));
-    summary.raise("apps", texts(data::alarms(view)?));
-    summary.raise_few(
+    raised.raise("apps", Critical, texts(data::alarms(view)?));
+    raised.raise_few(
         "apps",
+        Warning,
         texts(crate::deployments::backups::alarms(view)?),
         "onward app list",
     );
-    summary.raise("apps", condition::alarms(view, conditions)?);
-    summary.raise("apps", jobs::alarms(view)?);
-    summary.raise(
+    let troubles = condition::findings(view, conditions)?;
+    let brief = condition::abridged(&troubles);
+    raised.raise_abridged("apps", troubles, brief);
+    let failed_jobs = findings("apps", Warning, &texts(jobs::alarms_by_app(view)?));
+    raised.raise_abridged("apps", failed_jobs, jobs::alarms(view)?);
+    raised.raise(
         "apps",
+        Warning,
         texts(onward_statemachine::deployments::addons::alarms(view)?),
     );
-    summary.raise("apps", apps::alarms(view)?);
+    raised.raise("apps", Warning, apps::alarms(view)?);
     Ok(())
 }
 
 /// Returns the addresses of all machines, which no pool gives away.
-fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result<BTreeSet<IpAddr>, Fault> {
+fn count_machines(
+    view: &dyn View,
+    now: Millis,
+    summary: &mut Summary,
+    raised: &mut Collector,
+) -> Result<BTreeSet<IpAddr>, Fault> {
     let (all, mut addresses) = (Selector::default(), BTreeSet::new());
     let mut states = State::ALL.map(|state| (state, 0, None));
     let mut not_off = Vec::new();
+    let mut failed = Vec::new();
     for machine in every(|after| registry::list(view, &all, after, PAGE)) {
         let machine = machine?;
         not_off.extend(still_on(view, &machine, now)?);
+        failed.extend(failure(view, &machine)?);
         addresses.extend(registry::ips(view, &machine)?);
         addresses.extend(machine.bmc.and_then(|bmc| bmc.address));
         if let Some((_, count, first)) = states
@@ -155,13 +139,37 @@ fn count_machines(view: &dyn View, now: Millis, summary: &mut Summary) -> Result
             _ => format!("{count} machines are {state}: see `onward machine list --field state={state}`"),
         })
     });
-    summary.raise("machines", texts);
-    summary.raise_few(
+    raised.raise_abridged("machines", failed, texts);
+    raised.raise_few(
         "machines",
+        Warning,
         not_off,
         "onward machine power status -l 'state in (retiring, retired)'",
     );
     Ok(addresses)
+}
+
+fn failure(view: &dyn View, machine: &registry::Machine) -> Result<Option<Finding>, Fault> {
+    let (serial, state) = (&machine.serial, machine.status.state);
+    let action = match state {
+        State::Unreachable if machine.bmc.is_some() => Action::Reboot,
+        State::Unreachable | State::Unhealthy => Action::MarkHealthy,
+        _ => return Ok(None),
+    };
+    // Backticks mark names in alarms.
+    let reason = machine.status.reason.replace('`', "'");
+    let reason = if reason.is_empty() {
+        reason
+    } else {
+        format!(" ({reason})")
+    };
+    let described = describe(view, serial)?;
+    let text = format!("machine {described} is {state}{reason}: see `onward machine get {serial}`");
+    Ok(Some(Finding {
+        problem: Some("health".to_owned()),
+        action: Some(action),
+        ..Finding::new("machines", Warning, text)
+    }))
 }
 
 /// The alarm about a machine that leaves service, and is not known to be off when it should be.
@@ -207,6 +215,7 @@ fn count_pools(
     now: Millis,
     machines: &BTreeSet<IpAddr>,
     summary: &mut Summary,
+    raised: &mut Collector,
 ) -> Result<(), Fault> {
     let ports = settings::values_in_force(view, "dhcp.port")?;
     summary.dhcp_disabled = ports.iter().all(|port| port == "0");
@@ -244,24 +253,37 @@ fn count_pools(
         .pools
         .iter()
         .filter(|pool| percent(pool.used, pool.addresses) >= NEARLY_FULL);
-    let texts = full.map(
-        |Pool {
-             range,
-             addresses,
-             used,
-         }| {
-            let how = if used == addresses { "full" } else { "nearly full" };
-            format!(
-                "DHCP pool {range} is {how} ({used} of {addresses} addresses in use): see `onward machine \
+    let alarm = |Pool {
+                     range,
+                     addresses,
+                     used,
+                 }: &Pool| {
+        let (how, severity) = if used == addresses {
+            ("full", Critical)
+        } else {
+            ("nearly full", Warning)
+        };
+        let text = format!(
+            "DHCP pool {range} is {how} ({used} of {addresses} addresses in use): see `onward machine \
              leases` or `onward settings explain dhcp.pools`"
-            )
-        },
-    );
-    summary.raise_few("dhcp", texts.collect(), "onward status -o json");
+        );
+        Finding {
+            problem: Some(range.clone()),
+            ..Finding::new("dhcp", severity, text)
+        }
+    };
+    let all = Vec::from_iter(full.map(alarm));
+    let texts = all.iter().map(|found| found.text.clone()).collect();
+    raised.raise_abridged("dhcp", all, few(texts, "onward status -o json"));
     Ok(())
 }
 
-fn count_zones(view: &dyn View, now: Millis, summary: &mut Summary) -> Result<(), Fault> {
+fn count_zones(
+    view: &dyn View,
+    now: Millis,
+    summary: &mut Summary,
+    raised: &mut Collector,
+) -> Result<(), Fault> {
     let mut texts = Vec::new();
     for zone in every(|after| zones::list(view, after, PAGE)) {
         let (name, zone) = zone?;
@@ -279,7 +301,7 @@ fn count_zones(view: &dyn View, now: Millis, summary: &mut Summary) -> Result<()
         }
     }
     summary.zones.failing = texts.len() as u64;
-    summary.raise_few("zones", texts, "onward dns zone list");
+    raised.raise_few("zones", Critical, texts, "onward dns zone list");
     Ok(())
 }
 
@@ -301,7 +323,7 @@ fn fault_of(zone: &Zone, now: Millis) -> Option<&'static str> {
     }
 }
 
-fn count_services(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+fn count_services(view: &dyn View, summary: &mut Summary, raised: &mut Collector) -> Result<(), Fault> {
     let mut texts = Vec::new();
     for service in every(|after: Option<&String>| catalog::services(view, after.map(String::as_str), PAGE)) {
         let (name, service) = service?;
@@ -313,11 +335,11 @@ fn count_services(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
         }
     }
     summary.services.failing = texts.len() as u64;
-    summary.raise_few("services", texts, "onward service list");
+    raised.raise_few("services", Critical, texts, "onward service list");
     Ok(())
 }
 
-fn count_space(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
+fn count_space(view: &dyn View, summary: &mut Summary, raised: &mut Collector) -> Result<(), Fault> {
     let share =
         |space: &Space| Some(percent(space.bytes, space.quota_bytes?)).filter(|share| *share >= NEARLY_FULL);
     let mut texts = Vec::new();
@@ -343,7 +365,7 @@ fn count_space(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
         }));
         summary.storages.insert(name, space);
     }
-    summary.raise_few("storages", texts, "onward object storage list");
+    raised.raise_few("storages", Warning, texts, "onward object storage list");
     let quotas = settings::values_in_force(view, "files.quota_mib")?;
     let quota_mib = quotas.iter().filter_map(|json| json.parse::<u64>().ok()).min();
     summary.files = Space {
@@ -356,6 +378,6 @@ fn count_space(view: &dyn View, summary: &mut Summary) -> Result<(), Fault> {
              files.quota_mib`"
         )
     });
-    summary.raise("files", text);
+    raised.raise("files", Warning, text);
     Ok(())
 }

@@ -1,16 +1,17 @@
 //! The summary as metrics. Every node shows the same numbers, except that it also counts its own alarms.
 
-use super::census::RaiseAlarms;
 use super::servers;
 use crate::access::endings;
 use crate::server::app::App;
-use crate::wire::summary::{Summary, TOPICS};
+use crate::wire::summary::{Alarm, Summary, TOPICS};
 use onward_node::{Metric, Reading};
 
 /// The metrics of `summary`, a census of the log, and of the alarms that only this server knows.
 pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
     summary.alarms.extend(servers::own(app).alarms);
-    summary.raise("access", endings::alarm_for_all_tokens(app));
+    summary
+        .alarms
+        .extend(endings::alarm_for_all_tokens(app).map(|text| Alarm::new("access", text)));
     let gauge = |name, help, value| Metric::new(name, help, Reading::Gauge(value));
     let Summary {
         zones,

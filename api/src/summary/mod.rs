@@ -1,11 +1,13 @@
 //! `/v1/summary`: the whole site at one look. [`census()`] reads what the log has, and each server adds what only it knows.
 
 mod census;
+mod collector;
 pub(crate) mod metrics;
 mod servers;
 
 use crate::access::endings;
 use crate::access::exposure::is_reachable;
+use crate::alarms::finding::Finding;
 use crate::machines::server_addresses;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
@@ -13,10 +15,12 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, Read};
 use crate::server::redaction::Redaction;
 use crate::server::request::Params;
-use crate::wire::summary::{OfNode, Step, Summary};
-use census::RaiseAlarms;
+use crate::wire::summary::{Alarm, OfNode, Step, Summary, TOPICS};
+use collector::Collector;
 use onward_node::Member;
+use onward_statemachine::alarms::Severity;
 use onward_statemachine::{Fault, Millis, View, system};
+pub(crate) use servers::Reports;
 
 endpoints! {
     tag "cluster";
@@ -30,25 +34,43 @@ endpoints! {
         Only(Read, Cluster), answer<OfNode>;
 }
 
-/// The counts and alarms of the log at `now`, including machines that have the address of one of `members`.
-pub(crate) fn census(view: &dyn View, now: Millis, members: &[Member]) -> Result<Summary, Fault> {
-    let mut summary = census::census(view, now)?;
-    summary.raise("machines", server_addresses::alarms(view, members)?);
+/// The counts and alarms of the log at `now`, including machines that have the address of one of `members`. The summary
+/// abridges the alarms, so all of them are returned too.
+pub(crate) fn census(
+    view: &dyn View,
+    now: Millis,
+    members: &[Member],
+) -> Result<(Summary, Vec<Finding>), Fault> {
+    let mut raised = Collector::default();
+    let mut summary = census::census(view, now, &mut raised)?;
+    raised.raise(
+        "machines",
+        Severity::Warning,
+        server_addresses::alarms(view, members)?,
+    );
     let ids = Vec::from_iter(members.iter().map(|member| member.id));
-    summary.raise_few(
+    raised.raise_few(
         "networks",
+        Severity::Critical,
         crate::services::addresses::status::alarms(view, &ids)?,
         "onward network address list",
     );
-    summary.rank();
-    Ok(summary)
+    summary.alarms = raised.brief;
+    rank(&mut summary);
+    Ok((summary, raised.all))
+}
+
+/// Puts the gravest alarms first.
+fn rank(summary: &mut Summary) {
+    summary
+        .alarms
+        .sort_by_key(|alarm| TOPICS.iter().position(|topic| *topic == alarm.topic));
 }
 
 /// The alarms that the servers hold in memory, for themselves and their agents. They may name any team's apps.
 pub(crate) async fn alarms_of_nodes(app: &App) -> Vec<String> {
-    let mut summary = Summary::default();
-    servers::add(&mut summary, servers::ask_all(app).await);
-    summary.alarms.into_iter().map(|alarm| alarm.text).collect()
+    let alarms = Reports::collect(app).await.alarms();
+    alarms.into_iter().map(|(_, alarm)| alarm.text).collect()
 }
 
 async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
@@ -59,11 +81,12 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
     let now = app.dependencies.proposer.now();
     let redaction = Redaction::of(&app)?;
     let count = app.read(fresh, |view| {
-        if fresh.at.is_some() {
-            census(view, system::clock(view)?.now, &[])
+        let (summary, _) = if fresh.at.is_some() {
+            census(view, system::clock(view)?.now, &[])?
         } else {
-            census(view, now, &cluster.members)
-        }
+            census(view, now, &cluster.members)?
+        };
+        Ok(summary)
     });
     if fresh.at.is_some() {
         let mut past = count.await?;
@@ -75,7 +98,7 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
             .retain(|alarm| redaction.shows_alarm(&alarm.text));
         return past.answer();
     }
-    let (found, answers) = tokio::join!(count, servers::ask_all(&app));
+    let (found, reports) = tokio::join!(count, Reports::collect(&app));
     let mut found = found?;
     let summary = &mut found.value;
     if is_cut_off {
@@ -83,10 +106,12 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
             .left_out
             .push("any recent changes that this server has missed (it cannot reach a quorum)".to_owned());
     }
-    servers::add(summary, answers);
-    summary.raise("access", endings::alarm(&app));
+    reports.add_to(summary);
+    summary
+        .alarms
+        .extend(endings::alarm(&app).map(|text| Alarm::new("access", text)));
     summary.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));
-    summary.rank();
+    rank(summary);
     summary.first_steps = first_steps(summary, app.dependencies.required.get());
     found.answer()
 }

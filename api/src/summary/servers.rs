@@ -63,60 +63,90 @@ pub(super) fn own(app: &App) -> OfNode {
     }
 }
 
-/// What this server knows, and then each other member; the id of one that does not tell.
-pub(super) async fn ask_all(app: &App) -> (OfNode, Vec<Result<OfNode, u64>>) {
-    let own = own(app);
-    let others = own
-        .servers
-        .members
-        .iter()
-        .map(|member| member.id)
-        .filter(|id| *id != own.node);
-    let answers = join_all(others.map(|id| async move {
-        let asked = answer_of::<OfNode>(app, NodeId(id), SUMMARY_OF_NODE.path, &[]);
-        let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await;
-        answer.ok().flatten().map(|answer| answer.value).ok_or(id)
-    }));
-    let answers = answers.await;
-    (own, answers)
+/// What the members report.
+pub(crate) struct Reports {
+    /// The leader's report, or else this server's.
+    main: OfNode,
+    others: Vec<OfNode>,
+    pub unresponsive: Vec<u64>,
 }
 
-/// Adds the leader's view, or else this server's, and what is wrong with each of the others alone.
-pub(super) fn add(summary: &mut Summary, (mut main, answers): (OfNode, Vec<Result<OfNode, u64>>)) {
-    let mut others = Vec::new();
-    for answer in answers {
-        match answer {
-            Ok(other) if main.servers.leader == Some(other.node) => {
-                others.push(std::mem::replace(&mut main, other));
-            }
-            Ok(other) => others.push(other),
-            Err(node) => summary.left_out.push(format!(
-                "the certificates of node {node} (the node did not report its status)"
-            )),
-        }
+impl Reports {
+    pub(crate) async fn collect(app: &App) -> Reports {
+        let own = own(app);
+        let others = own
+            .servers
+            .members
+            .iter()
+            .map(|member| member.id)
+            .filter(|id| *id != own.node);
+        let answers = join_all(others.map(|id| async move {
+            let asked = answer_of::<OfNode>(app, NodeId(id), SUMMARY_OF_NODE.path, &[]);
+            let answer = tokio::time::timeout(ANSWER_TIMEOUT, asked).await;
+            answer.ok().flatten().map(|answer| answer.value).ok_or(id)
+        }));
+        let answers = answers.await;
+        Reports::new(own, answers)
     }
-    summary.alarms.extend(main.alarms.iter().cloned());
-    summary.notes.extend(main.notes);
-    for OfNode {
-        node,
-        servers,
-        alarms,
-        ..
-    } in others
-    {
-        main.servers.certificates.extend(servers.certificates);
-        let is_own = |alarm: &Alarm| alarm.topic != "members" && !main.alarms.contains(alarm);
+
+    fn new(own: OfNode, answers: Vec<Result<OfNode, u64>>) -> Reports {
+        let mut reports = Reports {
+            main: own,
+            others: Vec::new(),
+            unresponsive: Vec::new(),
+        };
+        for answer in answers {
+            match answer {
+                Ok(other) if reports.main.servers.leader == Some(other.node) => {
+                    reports.others.push(std::mem::replace(&mut reports.main, other));
+                }
+                Ok(other) => reports.others.push(other),
+                Err(node) => reports.unresponsive.push(node),
+            }
+        }
+        reports
+    }
+
+    /// The main report's alarms, and what is wrong with each of the other servers alone; each with its server.
+    pub(crate) fn alarms(&self) -> Vec<(u64, Alarm)> {
+        let main = &self.main;
+        let mut all = Vec::from_iter(main.alarms.iter().map(|alarm| (main.node, alarm.clone())));
+        for OfNode { node, alarms, .. } in &self.others {
+            for alarm in alarms
+                .iter()
+                .filter(|alarm| alarm.topic != "members" && !main.alarms.contains(alarm))
+            {
+                let text = format!("node {node}: {}", alarm.text);
+                all.push((
+                    *node,
+                    Alarm {
+                        text,
+                        ..alarm.clone()
+                    },
+                ));
+            }
+        }
+        all
+    }
+
+    pub(super) fn add_to(self, summary: &mut Summary) {
         summary
             .alarms
-            .extend(alarms.into_iter().filter(is_own).map(|alarm| Alarm {
-                text: format!("node {node}: {}", alarm.text),
-                ..alarm
-            }));
+            .extend(self.alarms().into_iter().map(|(_, alarm)| alarm));
+        let missing = |node| format!("the certificates of node {node} (the node did not report its status)");
+        summary
+            .left_out
+            .extend(self.unresponsive.into_iter().map(missing));
+        summary.notes.extend(self.main.notes);
+        let mut servers = self.main.servers;
+        servers.certificates.extend(
+            self.others
+                .into_iter()
+                .flat_map(|other| other.servers.certificates),
+        );
+        servers.certificates.sort_by_key(|certificate| certificate.ends);
+        summary.servers = Some(servers);
     }
-    main.servers
-        .certificates
-        .sort_by_key(|certificate| certificate.ends);
-    summary.servers = Some(main.servers);
 }
 
 #[cfg(test)]
@@ -151,7 +181,7 @@ mod tests {
             &[all, ("certificates", "it ends"), ("members", "a follower's view")],
         );
         let mut summary = Summary::default();
-        add(&mut summary, (asked, vec![Ok(of(2, &[all])), Err(3)]));
+        Reports::new(asked, vec![Ok(of(2, &[all])), Err(3)]).add_to(&mut summary);
         let texts: Vec<_> = summary.alarms.iter().map(|alarm| &alarm.text).collect();
         assert_eq!(texts, ["they fail", "node 1: it ends"]);
         assert_eq!(

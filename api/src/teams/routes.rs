@@ -94,7 +94,7 @@ fn described(
             objects: Vec::new(),
             reserved: Vec::new(),
             shares: Default::default(),
-            alarms: condition::alarms(view, own.cloned().collect())?,
+            alarms: condition::abridged(&condition::findings(view, own.cloned().collect())?),
             modified: row.modified.0,
         };
         team.alarms.extend(

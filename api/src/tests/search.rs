@@ -38,7 +38,13 @@ async fn objects_are_found_by_names_and_addresses_the_best_first() {
         ("shop", &["app/shop", "kv/shop/name", "machine/S1"][..]),
         ("BUY", &["app/shop"]),
         ("02-00-00-00-00-0A", &["machine/S1"]),
-        ("www.example.org.", &["zone/example.org"]),
+        (
+            "www.example.org.",
+            &["zone/example.org", "record/example.org/www.example.org"],
+        ),
+        ("10.0.0.8", &["record/example.org/ftp.example.org"]),
+        ("c/e", &["kv/a/c/e"]),
+        ("dhcp.lease", &["setting/dhcp.lease_s"]),
         ("nothing", &[]),
     ] {
         assert_eq!(

@@ -53,7 +53,7 @@ impl Applier for PostDeploy {
         let name = config.post_deploy_hook.as_deref();
         let Some(name) = name.filter(|_| pass.status.feature_level >= DETECTION_FEATURE_LEVEL) else {
             self.step_down();
-            pass.set_alarms(Self::NAME, std::iter::empty());
+            pass.set_alarms("apps", std::iter::empty());
             return Ok(Next::new("not configured"));
         };
         for error in self.runs.take_errors() {
@@ -63,7 +63,7 @@ impl Applier for PostDeploy {
         if self.settled != Some(changed) {
             let now = pass.now();
             let work = pass.read(|view| find_work(view, now));
-            pass.set_alarms(Self::NAME, work.alarms.into_iter());
+            pass.set_alarms("apps", work.alarms.into_iter());
             self.settled = work.due.is_empty().then_some(changed);
             for (app, rollout, row) in work.due {
                 let hook = hook(&config.hook(name), &app, rollout, &row);

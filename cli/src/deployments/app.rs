@@ -88,6 +88,9 @@ commands! {
         /// Move an app and its data to another node
         #[command(after_help = examples!["app move shop 3"])]
         Move(backups::Move) => backups::move_to,
+        /// List deploys and rollbacks with their commits, newest first
+        #[command(after_help = examples!["app deploys hello", "app deploys hello --limit 5 -o wide"])]
+        Deploys(ListOf) => deploys,
         /// List failed rollout steps and crashed instances, newest first
         #[command(after_help = examples!["app failures hello", "app failures hello --limit 5 -o wide"])]
         Failures(ListOf) => failures,
@@ -311,6 +314,16 @@ async fn restart(session: &mut Session<'_>, arguments: Restart) -> Result {
 
 async fn cancel(session: &mut Session<'_>, Name { app }: Name) -> Result {
     super::deploy::cancel(session, &app).await
+}
+
+async fn deploys(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> Result {
+    let deploys = session
+        .list(limit, async |client, page| client.app_deploys(&app, page).await)
+        .await?;
+    let now = session.now;
+    session.output.show(&deploys, |deploys| {
+        super::deploy_table::table(&deploys.items, now)
+    })
 }
 
 async fn failures(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> Result {

@@ -7,6 +7,7 @@ mod backups;
 mod create;
 mod declare;
 pub(crate) mod deploy;
+mod deploy_table;
 pub(crate) mod exec;
 mod follow;
 pub(crate) mod git_shell;

@@ -1,5 +1,7 @@
 //! The site as a whole: how it is, and its settings.
 
+pub(crate) mod alarms;
+pub(crate) mod channels;
 pub(crate) mod console;
 pub(crate) mod search;
 pub(crate) mod settings;

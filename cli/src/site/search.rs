@@ -6,7 +6,7 @@ use clap::Args;
 /// Arguments of `search`.
 #[derive(Debug, Args)]
 pub struct Search {
-    /// Part of a name, hostname, MAC address or IP address, or a prefix of a key or file name
+    /// Part of a name, hostname, MAC address, IP address, DNS record or setting
     text: String,
     /// The maximum number of objects to list (up to 500)
     #[arg(long, value_name = "COUNT", default_value_t = 50)]

@@ -106,6 +106,14 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// raises an alarm and waits for `onward machine sync`.
     "netbox.disruptions_max": Number = "3";
 
+    /// How long a problem must last before it is [notified](../guides/notifications.md), and how long it must be gone
+    /// before its end is notified, in seconds.
+    "alarms.delay_s": Number = "60";
+    /// How long a notification waits for others to send in the same message, in seconds.
+    "alarms.group_s": Number = "15";
+    /// The address at which people open the console, for links in notifications, such as `https://onward.example:7400`.
+    "alarms.console_url": Text, or "the sending server's address";
+
     /// Port of the [etcd API](../guides/etcd.md); etcd itself uses 2379. 0 disables the listener.
     "etcd.port": Number, or "disabled";
     /// How long etcd clients can read and watch earlier versions of keys, in seconds. With 0, only clients compact.

@@ -12,6 +12,7 @@
 
 mod command;
 mod credentials;
+mod describe;
 mod error;
 mod hosted;
 mod lfs;

@@ -118,6 +118,9 @@ impl Steps {
             (Step::Switching, Some(replica)) => Box::pin(self.starter.switch(replica)).await?,
             _ => StepEnd::Overtaken,
         };
+        if matches!(step, Step::Fetching | Step::Building) {
+            Box::pin(self.releaser.describe_commit(attempt, &end)).await;
+        }
         let report = match end {
             StepEnd::Overtaken => return Ok(()),
             StepEnd::HandedBack => Report::BuildHandedBack { step: id.clone() },

@@ -116,6 +116,36 @@ impl Releaser {
         })
     }
 
+    /// Reports the author and subject of the commit being deployed, if this node has fetched it by now. A deploy does not
+    /// depend on that.
+    pub(super) async fn describe_commit(&self, attempt: Attempt<'_>, end: &StepEnd) -> Option<()> {
+        let (app, rollout) = (&attempt.id.app, &attempt.step.rollout);
+        let Kind::Deploy {
+            reference,
+            spec: Some(spec),
+        } = &rollout.kind
+        else {
+            return None;
+        };
+        let code = Code::of(app, spec, reference);
+        let Source::Repository { url, .. } = code.source else {
+            return None;
+        };
+        let commit = match end {
+            StepEnd::Done(Progress::Fetched { commit, .. }) => commit,
+            _ => rollout.commit.as_ref()?,
+        };
+        let git = self.sources.git(code, url).ok()?;
+        let (author, subject) = git.describe(url, commit).await.ok()?;
+        let report = Report::CommitRead {
+            app: app.clone(),
+            commit: commit.clone(),
+            author,
+            subject,
+        };
+        self.link.report(report).await.ok().map(drop)
+    }
+
     /// Lets the site veto a deploy. Add-ons are the site's own apps, and are exempt.
     async fn run_pre_deploy_hook(
         &self,

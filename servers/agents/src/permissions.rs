@@ -146,7 +146,9 @@ impl Permissions {
             | Report::BuildFinished { .. } => true,
             Report::Instances(reports) => reports.len() <= InstanceReport::BATCH_MAX,
             Report::SourceDetected { step, .. } => builds(&step.app),
-            Report::ArchiveUsed { app, .. } | Report::SourceFetched { app, .. } => builds(app),
+            Report::ArchiveUsed { app, .. }
+            | Report::SourceFetched { app, .. }
+            | Report::CommitRead { app, .. } => builds(app),
             Report::BuildStarted { app, build } => {
                 step(app).is_some_and(|step| step.rollout.build == Some(*build))
             }

@@ -29,8 +29,8 @@ pub fn of_servers(view: &dyn View) -> Result<OfServers, Fault> {
     Ok(OF_SERVERS.get(view, &())?.unwrap_or_default())
 }
 
-/// The names of the secrets that servers work with: settings, DNS keys or node pools name them. Below [`SERVERS_FEATURE_LEVEL`] there
-/// are none.
+/// The names of the secrets that servers work with: settings, DNS keys, node pools or notification channels name them. Below
+/// [`SERVERS_FEATURE_LEVEL`] there are none.
 pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
     if system::gate(view)?.feature_level < SERVERS_FEATURE_LEVEL {
         return Ok(BTreeSet::new());
@@ -42,6 +42,11 @@ pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
         pools::list(view)?
             .into_iter()
             .filter_map(|pool| pool.spec.credentials_secret),
+    );
+    kept.extend(
+        crate::alarms::channels(view)?
+            .into_iter()
+            .filter_map(|channel| channel.spec.secret),
     );
     Ok(kept)
 }

@@ -1,7 +1,8 @@
 //! Boots of machines, for clients.
 
-use crate::endpoints::{BOOT_ANNOUNCE, BOOT_ONCE_CLEAR, BOOT_ONCE_SET};
-use crate::transport::{Client, Done};
+use crate::endpoints::{BOOT_ANNOUNCE, BOOT_DOCUMENTS, BOOT_ONCE_CLEAR, BOOT_ONCE_SET};
+use crate::transport::{Answer, Client, Done};
+use crate::wire::boots::Documents;
 use crate::wire::boots::Once;
 
 /// Boots.
@@ -19,5 +20,12 @@ impl Client {
             None => BOOT_ONCE_CLEAR.with(&[&serial, &document])?,
         };
         self.call(call).await
+    }
+}
+
+impl Client {
+    /// Lists the templates that a machine's boot documents come from.
+    pub async fn boot_documents(&self, serial: &str) -> Answer<Documents> {
+        self.read(BOOT_DOCUMENTS.with(&[&serial])?).await
     }
 }

@@ -2,7 +2,9 @@
 
 mod access;
 mod addons;
+mod alarms;
 mod app_data;
+mod app_history;
 mod apps;
 mod assets;
 pub(crate) mod backups;

@@ -85,3 +85,25 @@ pub enum Event {
         document: String,
     },
 }
+
+/// What a machine receives when it boots over the network.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = BootDocuments)]
+pub struct Documents {
+    pub documents: Vec<Document>,
+}
+
+/// The source of one of a machine's boot documents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = BootDocument)]
+pub struct Document {
+    /// `ipxe`, `ignition`, `user-data`, `meta-data` or `network-config`.
+    pub document: String,
+    /// The template that matches the machine.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub template: Option<String>,
+    /// Whether a one-time override replaces the template for the next request.
+    pub overridden: bool,
+}

@@ -1,11 +1,11 @@
 //! The wire types that are the whole body of a request, a response or a stream message.
 
 use super::{
-    Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, app_data,
-    app_figures, assets, backup, boots, catalog, certificates, cluster, disk_keys, files, history, inventory,
-    ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot, netbox, networks,
-    nodes, objects, offload, pools, power, progress, pushes, reboots, rollouts, search, secrets, settings,
-    sso, standby, storages, summary, system, teams, timeline, upgrades, zones,
+    Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, alarms, app_data,
+    app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, disk_keys, files,
+    history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot,
+    netbox, networks, nodes, objects, offload, pools, power, progress, pushes, reboots, rollouts, search,
+    secrets, settings, sso, standby, storages, summary, system, teams, timeline, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -40,6 +40,14 @@ stamped_decoders! {
     Page<Map<String, Value>>,
     Page<access::Role>,
     Page<access::Token>,
+    Page<alarms::Channel>,
+    Page<alarms::Silence>,
+    Page<app_history::Deploy>,
+    alarms::Alarms,
+    alarms::Channel,
+    app_history::EnvVariables,
+    app_history::Metrics,
+    boots::Documents,
     Page<assets::Asset>,
     Page<catalog::Instance>,
     Page<catalog::Service>,
@@ -189,6 +197,9 @@ decoders! {
     Stamped<zones::Origin>,
     Value,
     access::CreateToken,
+    alarms::NewSilence,
+    alarms::Spec,
+    app_history::EnvFile,
     access::Invite,
     access::Join,
     access::RenewKeys,

@@ -94,11 +94,13 @@ pub enum Event {
     Pushes(pushes::Event),
     /// An event related to a network or a service address.
     Networks(super::networks::Event),
+    /// An event related to an alarm, a silence or a notification channel.
+    Alarms(super::alarms::Event),
 }
 
 impl Event {
     /// The names of the areas, as `area` has them.
-    pub const AREAS: [&'static str; 25] = [
+    pub const AREAS: [&'static str; 26] = [
         "system",
         "kv",
         "catalog",
@@ -124,5 +126,6 @@ impl Event {
         "certificates",
         "pushes",
         "networks",
+        "alarms",
     ];
 }

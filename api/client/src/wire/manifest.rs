@@ -136,10 +136,12 @@ pub enum Declaration {
     NodePool(pools::Spec),
     /// An app.
     App(App),
+    /// A notification channel.
+    Channel(super::alarms::Spec),
 }
 
 /// The kinds of objects, as `kind` has them, in the order in which they are applied.
-pub const KINDS: [&str; 12] = [
+pub const KINDS: [&str; 13] = [
     "settings",
     "address_plan",
     "network",
@@ -152,6 +154,7 @@ pub const KINDS: [&str; 12] = [
     "kv",
     "node_pool",
     "app",
+    "channel",
 ];
 
 impl Declaration {
@@ -191,6 +194,7 @@ impl Declaration {
             }
             Declaration::NodePool(pool) => ("node_pool", pool.name.clone()),
             Declaration::App(app) => ("app", app.name.clone()),
+            Declaration::Channel(channel) => ("channel", channel.name.clone()),
         })
     }
 }

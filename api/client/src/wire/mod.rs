@@ -7,8 +7,10 @@
 
 pub mod access;
 pub mod addons;
+pub mod alarms;
 pub mod app_data;
 pub mod app_figures;
+pub mod app_history;
 pub mod apps;
 pub mod assets;
 pub mod backup;

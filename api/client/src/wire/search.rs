@@ -7,7 +7,7 @@ use utoipa::ToSchema;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = SearchMatch)]
 pub struct Match {
-    /// The object's kind and name, such as `machine/S1001`.
+    /// The object's kind and name, such as `machine/S1001`, `setting/dns.zone` or `record/ZONE/NAME`.
     pub object: String,
     /// The name or address that matched the search text.
     pub by: String,

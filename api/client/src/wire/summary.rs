@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
 /// The topics of alarms, the gravest first.
-pub const TOPICS: [&str; 14] = [
+pub const TOPICS: [&str; 15] = [
     "members",
     "agents",
     "apps",
@@ -22,6 +22,7 @@ pub const TOPICS: [&str; 14] = [
     "services",
     "machines",
     "access",
+    "notifications",
 ];
 
 /// A summary of the site's status.
@@ -68,8 +69,8 @@ pub struct Summary {
 /// A problem that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Alarm {
-    /// The alarm's topic: `members`, `agents`, `apps`, `dhcp`, `zones`, `certificates`, `backups`, `storages`, `files`,
-    /// `settings`, `services`, `machines` or `access`. Later versions may add topics.
+    /// The alarm's topic: `members`, `agents`, `apps`, `networks`, `dhcp`, `zones`, `certificates`, `backups`, `storages`,
+    /// `files`, `settings`, `services`, `machines`, `access` or `notifications`. Later versions may add topics.
     pub topic: String,
     /// A human-readable description of the problem and the command to run next.
     pub text: String,

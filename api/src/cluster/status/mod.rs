@@ -119,9 +119,10 @@ async fn census(app: &App) -> Summary {
     let members = app.dependencies.cluster.status().members;
     let counted =
         tokio::task::spawn_blocking(move || reader.read(|view| summary::census(view, now, &members)));
-    counted
+    let (summary, _) = counted
         .await
-        .expect("reading neither panics nor is cancelled: a fault stops the node")
+        .expect("reading neither panics nor is cancelled: a fault stops the node");
+    summary
 }
 
 /// The alarms that only this node can see. Each member reports its own for the cluster status.
@@ -204,6 +205,7 @@ async fn metrics(app: App) -> Answer {
     all.extend(metrics::metrics(&app, census(&app).await));
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
+    all.push(crate::alarms::metric(&app));
     let redaction = Redaction::of(&app)?;
     all.retain(|metric| redaction.shows_metric(metric));
     let text = app.metrics.render(&all);

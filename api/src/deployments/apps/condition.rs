@@ -1,7 +1,10 @@
 //! The condition of apps, for operators: metrics in `/metrics`, and alarms of the cluster.
 
+use crate::alarms::finding::{Action, Finding};
 use crate::server::app::App;
 use onward_node::{Metric, Reading};
+use onward_statemachine::alarms::Severity;
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
 use onward_statemachine::deployments::instances::{self, Condition, Trouble};
 use onward_statemachine::wording::reword_reason;
@@ -43,55 +46,89 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 
 /// The alarms for apps, each with the command that shows the cause. An app that waits for its data has a separate
 /// alarm.
-pub(crate) fn alarms(view: &dyn View, mut conditions: Vec<Condition>) -> Result<Vec<String>, Fault> {
-    for (app, data) in data::list(view)? {
-        conditions.retain(|condition| condition.app != app || data.waiting_since.is_none());
+pub(crate) fn findings(view: &dyn View, conditions: Vec<Condition>) -> Result<Vec<Finding>, Fault> {
+    let waiting = data::list(view)?;
+    let mut findings = Vec::new();
+    for Condition { app, trouble, .. } in conditions {
+        let is_waiting = waiting
+            .iter()
+            .any(|(name, data)| *name == app && data.waiting_since.is_some());
+        if let Some(trouble) = trouble.filter(|_| !is_waiting) {
+            let serving = instances::serving(view, &app)?.unwrap_or_default();
+            let has_earlier_release = serving.good.iter().any(|good| Some(*good) < serving.release);
+            findings.push(finding(&app, trouble, has_earlier_release));
+        }
     }
-    Ok(alarms_of(&conditions))
+    Ok(findings)
 }
 
-fn alarms_of(conditions: &[Condition]) -> Vec<String> {
-    let alarms = conditions
-        .iter()
-        .filter_map(|condition| Some((&condition.app, condition.trouble.clone()?)));
-    let mut alarms: Vec<String> = alarms
-        .map(|(app, trouble)| match trouble {
-            Trouble::Down { crashes: 0 } => {
-                format!("app `{app}` has no serving replicas: see `onward app failures {app}`")
-            }
-            Trouble::Down { crashes } => {
-                format!(
-                    "app `{app}` is down after {}: see `onward app failures {app}`",
-                    crashed(crashes)
-                )
-            }
-            Trouble::Crashing { crashes } => {
-                format!(
-                    "app `{app}` is serving again after {}: see `onward app failures {app}`",
-                    crashed(crashes)
-                )
-            }
-            Trouble::Incomplete { process } => {
-                format!("app `{app}` has no running replicas of `{process}`: see `onward app failures {app}`")
-            }
-            Trouble::Unwell { reason } => {
-                let reason = reword_reason(&reason);
-                format!("app `{app}`: {reason}; see `onward app failures {app}`")
-            }
-            Trouble::NodeLost { node } => format!(
-                "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
-            ),
-            Trouble::Pending { reason } => format!("app `{app}`: {reason}; see `onward node list`"),
-            Trouble::DeployFailed { rollout } => format!(
-                "the last deploy of app `{app}` failed, and the previous release is still serving: see \
+fn finding(app: &Name, trouble: Trouble, has_earlier_release: bool) -> Finding {
+    let is_failed_deploy = matches!(
+        trouble,
+        Trouble::DeployFailed { .. } | Trouble::NeverServed { .. }
+    );
+    let severity = match trouble {
+        Trouble::Down { .. } | Trouble::Incomplete { .. } => Severity::Critical,
+        _ => Severity::Warning,
+    };
+    let action = match trouble {
+        Trouble::Pending { .. } | Trouble::NodeLost { .. } => None,
+        Trouble::NeverServed { .. } => Some(Action::Deploy),
+        Trouble::DeployFailed { .. } => Some(Action::RollBack),
+        _ if has_earlier_release => Some(Action::RollBack),
+        _ => Some(Action::ViewLogs),
+    };
+    Finding {
+        // A crash loop alternates between several troubles.
+        problem: Some(if is_failed_deploy { "deploy" } else { "health" }.to_owned()),
+        action,
+        is_quiet: is_failed_deploy,
+        ..Finding::new("apps", severity, text(app, trouble))
+    }
+}
+
+fn text(app: &Name, trouble: Trouble) -> String {
+    match trouble {
+        Trouble::Down { crashes: 0 } => {
+            format!("app `{app}` has no serving replicas: see `onward app failures {app}`")
+        }
+        Trouble::Down { crashes } => {
+            format!(
+                "app `{app}` is down after {}: see `onward app failures {app}`",
+                crashed(crashes)
+            )
+        }
+        Trouble::Crashing { crashes } => {
+            format!(
+                "app `{app}` is serving again after {}: see `onward app failures {app}`",
+                crashed(crashes)
+            )
+        }
+        Trouble::Incomplete { process } => {
+            format!("app `{app}` has no running replicas of `{process}`: see `onward app failures {app}`")
+        }
+        Trouble::Unwell { reason } => {
+            let reason = reword_reason(&reason);
+            format!("app `{app}`: {reason}; see `onward app failures {app}`")
+        }
+        Trouble::NodeLost { node } => format!(
+            "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
+        ),
+        Trouble::Pending { reason } => format!("app `{app}`: {reason}; see `onward node list`"),
+        Trouble::DeployFailed { rollout } => format!(
+            "the last deploy of app `{app}` failed, and the previous release is still serving: see \
                  `onward rollout get {app} {rollout}`"
-            ),
-            Trouble::NeverServed { rollout } => format!(
-                "app `{app}` has never been deployed successfully, and rollout {rollout} failed: see \
+        ),
+        Trouble::NeverServed { rollout } => format!(
+            "app `{app}` has never been deployed successfully, and rollout {rollout} failed: see \
                  `onward rollout get {app} {rollout}`"
-            ),
-        })
-        .collect();
+        ),
+    }
+}
+
+/// The texts of the first few alarms, and one for the rest.
+pub(crate) fn abridged(findings: &[Finding]) -> Vec<String> {
+    let mut alarms = Vec::from_iter(findings.iter().map(|found| found.text.clone()));
     let more = alarms.len().saturating_sub(ALARMS_MAX);
     // A single alarm that is left over is shown instead of a count.
     if more > 1 {
@@ -136,6 +173,11 @@ mod tests {
             alarms_of(&conditions),
             ["app `app-0`: replacing an unhealthy replica: timeout; see `onward app failures app-0`"]
         );
+    }
+
+    fn alarms_of(conditions: &[Condition]) -> Vec<String> {
+        let alarm = |it: &Condition| Some(finding(&it.app, it.trouble.clone()?, false));
+        abridged(&Vec::from_iter(conditions.iter().filter_map(alarm)))
     }
 
     #[test]

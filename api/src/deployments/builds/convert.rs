@@ -68,6 +68,17 @@ impl ConvertFrom<builds::Event> for BuildEvent {
                 reason,
             },
             builds::Event::Forgotten { app } => BuildEvent::Forgotten { app: app.0 },
+            builds::Event::CommitDescribed {
+                app,
+                commit,
+                author,
+                subject,
+            } => BuildEvent::CommitDescribed {
+                app: app.0,
+                commit: commit.to_string(),
+                author,
+                subject,
+            },
         }
     }
 }

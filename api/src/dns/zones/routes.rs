@@ -4,6 +4,7 @@ use super::convert::name;
 use super::import::import;
 use super::master;
 use crate::convert::{ConvertFrom, TryConvertFrom};
+use crate::search::records::RecordSearch;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, ReadResult, page};
 use crate::server::app::App;
@@ -103,6 +104,8 @@ query! {
         name: Option<String>,
         /// Like `name`, but also accepts relative names: `www`, `www.example.org` or `@`.
         host: Option<String>,
+        /// Only return the first records whose name or data contains this text. Reads at most 50,000 names.
+        contains: Option<String>,
         fresh: Fresh,
         page: params::Page,
     }
@@ -130,9 +133,13 @@ async fn list_records(app: App, Path(zone): Path<String>, Params(query): Params<
         .read(fresh, |view| match zones::get(view, &zone)? {
             Some(found) => {
                 let content = found.content(&zone);
-                match &only {
-                    Some(name) => sets_of(view, &content, name).map(Some),
-                    None => sets(view, &content, after, which.limit).map(Some),
+                match (&only, &query.contains) {
+                    (Some(name), _) => sets_of(view, &content, name).map(Some),
+                    (None, Some(text)) => {
+                        let items = RecordSearch::new(text).find(view, &content, which.limit)?;
+                        Ok(Some(Page { items, next: None }))
+                    }
+                    (None, None) => sets(view, &content, after, which.limit).map(Some),
                 }
             }
             None => Ok(None),

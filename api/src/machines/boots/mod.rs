@@ -4,16 +4,18 @@ mod convert;
 
 use crate::convert::Convert;
 use crate::machines::names;
+use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
-use crate::server::problem::codes;
-use crate::server::request::{Call, Json, Path};
+use crate::server::params::Read;
+use crate::server::problem::{NOT_FOUND, codes};
+use crate::server::request::{Call, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::boots as wire;
-use crate::wire::boots::{Once, OnceOf};
+use crate::wire::boots::{Document, Documents, Once, OnceOf};
 use onward_statemachine::Command;
-use onward_statemachine::machines::boots;
+use onward_statemachine::machines::{boots, netboot, registry};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -43,6 +45,10 @@ impl AffectedObjects for boots::Event {
 endpoints! {
     tag "machines";
 
+    /// List the templates that a machine's boot documents come from
+    BOOT_DOCUMENTS => documents,
+        Named(Read, Machine), query<Read>, answer<Documents>;
+
     /// Announce a boot, allowing the machine to fetch each document that contains secrets once within an hour
     BOOT_ANNOUNCE => announce,
         Named(Write, Machine), writes, done;
@@ -54,6 +60,32 @@ endpoints! {
     /// Remove the one-time override of a machine's boot document
     BOOT_ONCE_CLEAR => clear_once,
         Named(Write, Machine), writes, done;
+}
+
+async fn documents(app: App, Path(serial): Path<String>, Params(Read { fresh }): Params<Read>) -> Answer {
+    let serial = names::serial(&app, &serial).await?;
+    let found = app.read(fresh, |view| {
+        let Some(machine) = registry::get(view, &serial)? else {
+            return Ok(None);
+        };
+        let mut documents = Vec::new();
+        for kind in netboot::Kind::ALL {
+            let template = netboot::choose(view, kind, &machine)?.map(|template| template.name);
+            let overridden = boots::once(view, &machine, kind)?.is_some();
+            if template.is_some() || overridden {
+                documents.push(Document {
+                    document: kind.name().to_owned(),
+                    template: template.filter(|name| view.may_read(Kind::BootTemplate, name.as_bytes())),
+                    overridden,
+                });
+            }
+        }
+        Ok(Some(Documents { documents }))
+    });
+    found
+        .await?
+        .or_else(|| NOT_FOUND.because(format!("machine `{serial}` not found")))?
+        .answer()
 }
 
 async fn set_once(

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 type Column = (&'static str, fn(&dyn View, &Machine) -> Result<Value, Fault>);
 
-const COLUMNS: [Column; 8] = [
+const COLUMNS: [Column; 10] = [
     ("serial", |_, machine| Ok(json!(machine.serial.0))),
     ("name", |view, machine| {
         Ok(json!(registry::aliases(view, &machine.serial)?.get(&Alias::Name)))
@@ -16,6 +16,10 @@ const COLUMNS: [Column; 8] = [
     ("index", |_, machine| Ok(json!(machine.index))),
     ("role", |_, machine| Ok(json!(machine.role))),
     ("state", |_, machine| Ok(json!(machine.status.state.to_string()))),
+    ("reason", |_, machine| Ok(json!(machine.status.reason))),
+    ("address", |view, machine| {
+        Ok(json!(registry::ips(view, machine)?.first()))
+    }),
     ("labels", |_, machine| Ok(json!(machine.labels))),
     ("modified", |_, machine| Ok(json!(machine.modified.0))),
 ];

@@ -6,7 +6,7 @@ use onward_statemachine::deployments::apps::{self, Findings, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand};
 use onward_statemachine::deployments::instances::{self, Fence};
 use onward_statemachine::deployments::{builds, jobs, nodes, releases};
-use onward_statemachine::{Command, Fault, NodeId, View, files};
+use onward_statemachine::{Command, Fault, NodeId, View, files, system};
 
 /// The commands to propose, in order.
 pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<Vec<Command>, Fault> {
@@ -48,6 +48,24 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             detection,
         }),
         Report::SourceFetched { app, inputs } => Command::Builds(builds::Command::Queue { app, inputs }),
+        Report::CommitRead {
+            app,
+            commit,
+            author,
+            subject,
+        } => {
+            if system::gate(view)?.feature_level < builds::COMMITS_FEATURE_LEVEL
+                || builds::commit(view, &app, &commit)?.is_some()
+            {
+                return Ok(Vec::new());
+            }
+            Command::Builds(builds::Command::DescribeCommit {
+                app,
+                commit,
+                author,
+                subject,
+            })
+        }
         Report::BuildStarted { app, build: number } => {
             Command::Builds(builds::Command::Start { app, number, node })
         }

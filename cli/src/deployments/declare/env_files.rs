@@ -1,12 +1,12 @@
 //! `onward app set --env-file`: imports variables from .env files.
 
 use super::arguments::Set;
-use super::dotenv;
 use crate::deployments::addons;
 use crate::documents;
 use crate::shell::text::{self, NotText};
 use crate::shell::{Failure, LabelChange, Output, Result, Session, printable};
 use onward_api_client::wire::latest::apps::Spec;
+use onward_formats::dotenv;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
@@ -62,51 +62,7 @@ fn variables(
         }
         error => error.to_string(),
     })?;
-    let parsed = dotenv::parse(&text).map_err(|error| format!("line {}: {}", error.line, error.reason))?;
-    let mut warnings = Vec::new();
-    if parsed.variables.is_empty() {
-        warnings.push("no variables found".to_owned());
-    }
-    for line in parsed.unresolved {
-        warnings.push(format!(
-            "line {line}: the value refers to a variable that is not defined earlier in the file; the \
-             reference was not expanded"
-        ));
-    }
-    let mut variables = BTreeMap::new();
-    let mut reserved = Vec::new();
-    let mut invalid = Vec::new();
-    for (name, variable) in parsed.variables {
-        if overridden.contains(name.as_str()) {
-            continue;
-        }
-        if name == "PORT" || name == "HOST" || name.starts_with("ONWARD_") {
-            reserved.push(name);
-        } else if is_valid(&name) {
-            variables.insert(name, variable.value);
-        } else {
-            invalid.push(format!("`{name}` (line {})", variable.line));
-        }
-    }
-    if !invalid.is_empty() {
-        return Err(format!(
-            "cannot import {}: variable names may contain only uppercase letters, digits and underscores, \
-             and must not start with a digit; rename each variable, or skip it with the argument `NAME-`",
-            invalid.join(", ")
-        ));
-    }
-    if !reserved.is_empty() {
-        warnings.push(format!(
-            "skipped {}: Onward reserves PORT, HOST and ONWARD_*",
-            reserved.join(", ")
-        ));
-    }
-    Ok((variables, warnings))
-}
-
-fn is_valid(name: &str) -> bool {
-    !name.starts_with(|c: char| c.is_ascii_digit())
-        && name.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
+    dotenv::importable(&text, overridden)
 }
 
 /// Adds the variables to `spec`, except those from a secret or an add-on: a developer's file usually has local values

@@ -1,7 +1,6 @@
 //! `onward app set` and `app scale`: changing what is named of a declaration, and rolling that out.
 
 mod arguments;
-mod dotenv;
 mod edit;
 mod env_files;
 

@@ -2,7 +2,7 @@ use super::types::*;
 use super::{Event, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
-use crate::deployments::apps::{self, Name};
+use crate::deployments::apps::{self, Name, SourceId};
 use crate::deployments::instances;
 use crate::log::system::FEATURE_LEVEL_OLDEST;
 use serde::{Deserialize, Serialize};
@@ -26,12 +26,19 @@ pub enum Command {
     },
     /// Forget all builds of an app that is being deleted.
     Forget { app: Name },
+    /// A node has read a commit that an app deploys. Only the first description counts.
+    DescribeCommit {
+        app: Name,
+        commit: SourceId,
+        author: String,
+        subject: String,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Queue { .. } => DiskEffect::Grows,
+            Command::Queue { .. } | Command::DescribeCommit { .. } => DiskEffect::Grows,
             Command::Start { .. } | Command::Finish { .. } => DiskEffect::Keeps,
             Command::Forget { .. } => DiskEffect::Frees,
         }
@@ -43,6 +50,7 @@ impl Properties for Command {
             | Command::Start { .. }
             | Command::Finish { .. }
             | Command::Forget { .. } => FEATURE_LEVEL_OLDEST,
+            Command::DescribeCommit { .. } => COMMITS_FEATURE_LEVEL,
         }
     }
 }
@@ -138,17 +146,39 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             }
             _ => refuse(Refusal::Kept { app: app.clone() }),
         },
+        Command::DescribeCommit {
+            app,
+            commit,
+            author,
+            subject,
+        } => {
+            check_source(view, app, commit)?;
+            if query::commit(view, app, commit)?.is_some() {
+                return Ok(Accepted::unchanged());
+            }
+            Ok(Accepted::event(Event::CommitDescribed {
+                app: app.clone(),
+                commit: commit.clone(),
+                author: instances::bounded(author, COMMIT_TEXT_BYTES_MAX),
+                subject: instances::bounded(subject, COMMIT_TEXT_BYTES_MAX),
+            }))
+        }
     }
 }
 
-fn decide_queue(view: &dyn View, app: &Name, inputs: &Inputs) -> Decision<Event, Refusal, Reply> {
+fn check_source(view: &dyn View, app: &Name, commit: &SourceId) -> Result<(), Stop<Refusal>> {
     if apps::get(view, app)?.is_none() {
         return refuse(Refusal::AppNotFound { app: app.clone() });
     }
-    if !inputs.commit.is_valid() {
-        let commit = inputs.commit.to_string();
+    if !commit.is_valid() {
+        let commit = commit.to_string();
         return refuse(Refusal::Commit { commit });
     }
+    Ok(())
+}
+
+fn decide_queue(view: &dyn View, app: &Name, inputs: &Inputs) -> Decision<Event, Refusal, Reply> {
+    check_source(view, app, &inputs.commit)?;
     let found = query::of_inputs(view, app, inputs)?;
     let number = match found {
         Some(number) => number,

@@ -1,6 +1,6 @@
 use super::types::*;
 use crate::core::{Context, Fault, NodeId, Range, Txn};
-use crate::deployments::apps::Name;
+use crate::deployments::apps::{Name, SourceId};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -24,6 +24,12 @@ pub enum Event {
     },
     /// All builds of an app were forgotten.
     Forgotten { app: Name },
+    CommitDescribed {
+        app: Name,
+        commit: SourceId,
+        author: String,
+        subject: String,
+    },
 }
 
 impl Event {
@@ -34,6 +40,7 @@ impl Event {
             | Event::Started { app, .. }
             | Event::Succeeded { app, .. }
             | Event::Failed { app, .. }
+            | Event::CommitDescribed { app, .. }
             | Event::Forgotten { app } => app,
         }
     }
@@ -83,6 +90,29 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             for (key, _) in BUILDS.list(txn, &Range::within(app), usize::MAX)? {
                 BUILDS.delete(txn, &key);
             }
+            for (key, _) in COMMITS.list(txn, &Range::within(app), usize::MAX)? {
+                COMMITS.delete(txn, &key);
+            }
+            Ok(())
+        }
+        Event::CommitDescribed {
+            app,
+            commit,
+            author,
+            subject,
+        } => {
+            let known = COMMITS.list(txn, &Range::within(app), usize::MAX)?;
+            if known.len() as u64 >= KEPT_MAX
+                && let Some((oldest, _)) = known.iter().min_by_key(|(_, row)| row.created)
+            {
+                COMMITS.delete(txn, oldest);
+            }
+            let row = Commit {
+                author: author.clone(),
+                subject: subject.clone(),
+                created: ctx.revision,
+            };
+            COMMITS.put(txn, &(app.clone(), commit.to_string()), &row);
             Ok(())
         }
     }

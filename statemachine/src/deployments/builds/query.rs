@@ -1,6 +1,6 @@
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
-use crate::deployments::apps::Name;
+use crate::deployments::apps::{Name, SourceId};
 use std::ops::ControlFlow;
 
 /// A build of an app.
@@ -42,4 +42,9 @@ pub fn of_inputs(view: &dyn View, app: &Name, inputs: &Inputs) -> Result<Option<
         },
     )?;
     Ok(found)
+}
+
+/// The description of a commit that an app has deployed.
+pub fn commit(view: &dyn View, app: &Name, commit: &SourceId) -> Result<Option<Commit>, Fault> {
+    COMMITS.get(view, &(app.clone(), commit.to_string()))
 }

@@ -8,6 +8,10 @@ use serde::{Deserialize, Serialize};
 pub const KEPT_MAX: u64 = 100;
 /// The longest reason of a failure, in bytes.
 pub const REASON_BYTES_MAX: usize = 2048;
+/// The feature level from which commits are described.
+pub const COMMITS_FEATURE_LEVEL: u32 = 11;
+/// The longest author or subject of a commit, in bytes.
+pub const COMMIT_TEXT_BYTES_MAX: usize = 200;
 
 crate::deployments::number!(
     /// The number of a build among those of its app.
@@ -58,6 +62,15 @@ pub enum State {
     Failed { node: NodeId, reason: String },
 }
 
+/// What people recognize a Git commit by.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Commit {
+    pub author: String,
+    /// The first line of the message.
+    pub subject: String,
+    pub created: Revision,
+}
+
 /// The reply to a command.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Reply {
@@ -66,4 +79,5 @@ pub enum Reply {
 }
 
 pub(super) const BUILDS: Table<(Name, Number), Build> = Table::new(keys::BUILDS, "builds");
-pub(crate) const TABLES: Tables = &[&BUILDS];
+pub(super) const COMMITS: Table<(Name, String), Commit> = Table::new(keys::COMMITS, "commits");
+pub(crate) const TABLES: Tables = &[&BUILDS, &COMMITS];

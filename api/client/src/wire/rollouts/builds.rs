@@ -85,4 +85,15 @@ pub enum BuildEvent {
         /// The app's name.
         app: String,
     },
+    /// A node read a commit that the app deploys.
+    CommitDescribed {
+        /// The app's name.
+        app: String,
+        /// The commit's hash.
+        commit: String,
+        /// The name of the commit's author.
+        author: String,
+        /// The first line of the commit message.
+        subject: String,
+    },
 }

@@ -1,6 +1,6 @@
 //! Parses .env files. The values may be passwords, so errors contain only line numbers.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Limits the growth of values through references.
 const VALUE_BYTES_MAX: usize = 1 << 20;
@@ -9,27 +9,79 @@ const SHELL_APOSTROPHE: &str = r"'\''";
 
 /// The content of a .env file.
 #[derive(Debug, Default)]
-pub(super) struct Parsed {
+struct Parsed {
     /// The last definition of each name.
-    pub(super) variables: BTreeMap<String, Variable>,
+    variables: BTreeMap<String, Variable>,
     /// The lines whose values refer to a variable that is not defined earlier. Such references are not expanded.
-    pub(super) unresolved: Vec<usize>,
+    unresolved: Vec<usize>,
 }
 
 #[derive(Debug)]
-pub(super) struct Variable {
-    pub(super) value: String,
-    pub(super) line: usize,
+struct Variable {
+    value: String,
+    line: usize,
 }
 
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Error {
-    pub(super) line: usize,
-    pub(super) reason: &'static str,
+struct Error {
+    line: usize,
+    reason: &'static str,
 }
 
-/// Parses decoded text, whose lines end with `\n`.
-pub(super) fn parse(text: &str) -> Result<Parsed, Error> {
+/// The variables that an app can import from a file, except those named in `overridden`, and warnings. The lines of `text`
+/// end with `\n`.
+pub fn importable(
+    text: &str,
+    overridden: &BTreeSet<&str>,
+) -> Result<(BTreeMap<String, String>, Vec<String>), String> {
+    let parsed = parse(text).map_err(|error| format!("line {}: {}", error.line, error.reason))?;
+    let mut warnings = Vec::new();
+    if parsed.variables.is_empty() {
+        warnings.push("no variables found".to_owned());
+    }
+    for line in parsed.unresolved {
+        warnings.push(format!(
+            "line {line}: the value refers to a variable that is not defined earlier in the file; the \
+             reference was not expanded"
+        ));
+    }
+    let mut variables = BTreeMap::new();
+    let mut reserved = Vec::new();
+    let mut invalid = Vec::new();
+    for (name, variable) in parsed.variables {
+        if overridden.contains(name.as_str()) {
+            continue;
+        }
+        if name == "PORT" || name == "HOST" || name.starts_with("ONWARD_") {
+            reserved.push(name);
+        } else if is_valid(&name) {
+            variables.insert(name, variable.value);
+        } else {
+            invalid.push(format!("`{name}` (line {})", variable.line));
+        }
+    }
+    if !invalid.is_empty() {
+        return Err(format!(
+            "cannot import {}: variable names may contain only uppercase letters, digits and underscores, \
+             and must not start with a digit; rename or remove each variable",
+            invalid.join(", ")
+        ));
+    }
+    if !reserved.is_empty() {
+        warnings.push(format!(
+            "skipped {}: Onward reserves PORT, HOST and ONWARD_*",
+            reserved.join(", ")
+        ));
+    }
+    Ok((variables, warnings))
+}
+
+fn is_valid(name: &str) -> bool {
+    !name.starts_with(|c: char| c.is_ascii_digit())
+        && name.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
+}
+
+fn parse(text: &str) -> Result<Parsed, Error> {
     let mut parsed = Parsed::default();
     let mut rest = text;
     let mut line = 1;

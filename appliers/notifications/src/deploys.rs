@@ -1,0 +1,79 @@
+//! Finds the failed deploys that the channels have not been told about.
+
+use onward_statemachine::alarms::{self, Alarm, Severity};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::builds;
+use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
+use onward_statemachine::wording::reword_reason;
+use onward_statemachine::{Fault, Revision, View, every, teams};
+
+const PAGE_ROWS: usize = 1000;
+/// Most apps have no new rollout, so a short first page is enough.
+const PAGE_ROLLOUTS: usize = 3;
+
+/// The failures since the last report, in order. Those from before the oldest channel interest nobody.
+pub(crate) fn unreported(view: &dyn View) -> Result<Vec<(Revision, Alarm)>, Fault> {
+    let Some(oldest) = alarms::channels(view)?
+        .iter()
+        .map(|channel| channel.created)
+        .min()
+    else {
+        return Ok(Vec::new());
+    };
+    let after = alarms::deploys_reported(view)?.max(oldest);
+    let mut failures = Vec::new();
+    for app in every(|last| apps::list(view, last, PAGE_ROWS)) {
+        let (app, _) = app?;
+        for row in every(|before: Option<&RolloutNumber>| {
+            instances::rollouts(view, &app, before.copied(), PAGE_ROLLOUTS)
+        }) {
+            let (number, rollout) = row?;
+            // The rollouts of an app end in order.
+            if rollout.modified <= after {
+                break;
+            }
+            if rollout.step == Step::Failed && !rollout.kind.runs_again() {
+                failures.push((rollout.modified, describe(view, &app, number, &rollout)?));
+            }
+        }
+    }
+    failures.sort_by_key(|(revision, _)| *revision);
+    Ok(failures)
+}
+
+fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: &Rollout) -> Result<Alarm, Fault> {
+    let what = if rollout.kind == Kind::Rollback {
+        "rollback"
+    } else {
+        "deploy"
+    };
+    let mut details = format!("rollout {number}");
+    if let Some(id) = &rollout.commit
+        && let Some(commit) = builds::commit(view, app, id)?
+    {
+        details += &format!(", \"{}\" by {}", commit.subject, commit.author);
+    }
+    // The app's output may contain secrets, and notifications leave the site.
+    let reason = reword_reason(rollout.reason.as_deref().unwrap_or_default());
+    let reason = reason
+        .split("; its last output")
+        .next()
+        .and_then(|brief| brief.lines().next());
+    Ok(Alarm {
+        id: format!("app/{app}:rollout-{number}"),
+        topic: "apps".to_owned(),
+        severity: Severity::Warning,
+        object: Some(format!("app/{app}")),
+        team: Some(teams::team_of(view, app)?),
+        text: format!(
+            "the {what} of app `{app}` failed ({details}): {}",
+            reason.unwrap_or_default()
+        ),
+        node: None,
+        since: rollout
+            .trail
+            .last()
+            .map_or(rollout.requested_at, |passage| passage.at),
+        is_quiet: false,
+    })
+}
