@@ -6,7 +6,8 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 
 cargo := scripts/cargo
-prettier := node "$$(scripts/install-npm prettier)/bin/prettier.cjs" --print-width 130 --log-level warn servers/console/page
+prettier := node "$$(scripts/install-npm prettier)/bin/prettier.cjs" --print-width 130 --log-level warn \
+	servers/console/page servers/console/*.{ts,mjs} tests/console/*.js
 
 .PHONY: help
 help: ## List the targets

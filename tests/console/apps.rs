@@ -71,18 +71,17 @@ fn a_developer_signs_in_deploys_and_looks_into_an_app() {
     browser.shows("never deployed");
     browser.press("Deploy");
     browser.confirm("Deploy");
-    browser.until(
-        "the rollout ends",
-        "return document.querySelector('[aria-current=step]')?.innerText === 'done'",
-    );
+    browser.shows("succeeded");
     browser.shows("greeting <b>one</b>");
 
+    browser.press("Variables");
     browser.press("Edit GREETING");
     browser.fill("Value", "two");
     browser.press("Review");
     browser.shows("one → two");
     assert_eq!(browser.barriers(), Vec::<String>::new());
     browser.confirm("Apply and roll out");
+    browser.press("Logs");
     browser.shows("greeting <b>two</b>");
 
     browser.press("Scale");
@@ -91,6 +90,7 @@ fn a_developer_signs_in_deploys_and_looks_into_an_app() {
     browser.confirm("Scale");
     browser.shows("serving, 2 of 2");
     assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.press("Shell");
     browser.fill(
         "Shell command",
         &format!("cat note.txt; read line; echo \"got $line\"; exit 3{ENTER}"),
@@ -98,6 +98,7 @@ fn a_developer_signs_in_deploys_and_looks_into_an_app() {
     browser.shows("from the folder");
     browser.fill("Standard input", &format!("this{ENTER}"));
     browser.shows("got this\n(exit status 3)");
+    browser.press("Deploys");
     browser.press("Roll back to release 1");
     browser.confirm("Roll back");
     browser.shows("1 (active)");
@@ -107,7 +108,10 @@ fn a_developer_signs_in_deploys_and_looks_into_an_app() {
     browser.new_tab();
     browser.open(&format!("{}/ui/#/machines", site.text("/nodes/0/http")));
     browser.shows("No machines yet");
-    assert!(!browser.text().contains("Import"));
+    assert_eq!(
+        browser.run("return document.querySelector('main button')", &[]),
+        serde_json::Value::Null
+    );
     site.ok(&["token", "revoke", "builder", "--yes"], "");
     browser.shows("sign in again");
 }

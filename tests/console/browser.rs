@@ -219,7 +219,8 @@ impl Browser {
             found.click();
             return true;";
         self.wait(&format!("there is `{words}`"), || {
-            (self.run(&format!("{FIND} {click}"), &["button, a", words]) == true).then_some(())
+            (self.run(&format!("{FIND} {click}"), &["button, a, [type=checkbox]", words]) == true)
+                .then_some(())
         });
     }
 

@@ -1,7 +1,7 @@
-//! A large site: 5,000 machines in 125 racks, 500 apps, 100,000 keys.
+//! A large site: 5,000 machines in 125 racks, 500 agents, 500 apps, 100,000 keys.
 
 use super::{Browser, console_of, post};
-use crate::support::Cluster;
+use crate::support::{Cluster, agents};
 use serde_json::{Value, json};
 
 /// The page's heap after a collection, in bytes.
@@ -14,7 +14,17 @@ fn heap(browser: &Browser) -> u64 {
 #[test]
 #[ignore = "takes minutes: `make nightly`"]
 fn lists_stay_short_and_memory_flat() {
-    let cluster = Cluster::start(1);
+    let cluster = Cluster::start_with_agents(1, 2);
+    // These never connect. Their rows are as large as those of running agents, except for the capacity.
+    for number in 3..=500 {
+        let name = format!("node-{number}");
+        let joined = agents::join(
+            &cluster.agent_dir(&name),
+            &cluster.nodes[0].http,
+            &cluster.join_token(&["--name", &name]),
+        );
+        assert!(joined.status.success(), "{joined:?}");
+    }
     let machine =
         |n: u32| json!({"kind": "machine", "serial": format!("SN{n:05}"), "rack": n / 40, "role": "worker"});
     let app =
@@ -68,6 +78,9 @@ fn lists_stay_short_and_memory_flat() {
         "machines?rack=41",
         "machines?view=list",
         "apps",
+        "alarms",
+        "nodes",
+        "machine/SN00001",
         "keys",
         "keys?prefix=site/3/",
         "timeline",

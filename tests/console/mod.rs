@@ -1,8 +1,11 @@
 //! The console, in Chromium.
 
+mod alarms;
 mod apps;
 mod browser;
+mod deploys;
 mod large;
+mod modules;
 mod pages;
 mod pictures;
 mod reviews;

@@ -21,6 +21,8 @@ fn names_stay_text_and_no_page_has_a_barrier() {
         {"kind": "zone", "name": zone, "text": records},
         {"kind": "service_instance", "service": long, "instance": long, "spec": {"address": "10.0.0.1", "port": 80}},
         {"kind": "boot_template", "name": long, "makes": "ipxe", "body": format!("#!ipxe\necho {MARKUP}\n")},
+        {"kind": "network", "name": long, "cidr": "10.9.0.0/24", "pools": ["10.9.0.100-10.9.0.200"]},
+        {"kind": "channel", "name": long, "type": "webhook", "url": "http://127.0.0.1:1/<b>", "topics": ["backups"]},
         {"kind": "app", "name": long, "spec": {"image": "nginx", "run": text, "env": {"NOTE": text}, "routes": [{"host": zone}]}},
     ]);
     let declared = post(&cluster, "apply", &json!({"objects": objects}));
@@ -38,6 +40,13 @@ fn names_stay_text_and_no_page_has_a_barrier() {
         .json(&json!({"state": "healthy", "reason": text}));
     assert!(change.send().expect("an answer").status().is_success());
 
+    post(
+        &cluster,
+        &format!("machines/{long}/state"),
+        &json!({"state": "unhealthy", "reason": text}),
+    );
+    cluster.ok(&["alarm", "silence", "apps", "--reason", &text]);
+
     let browser = console_of(&cluster.nodes[0]);
     let encoded = |text: &str| {
         browser
@@ -52,6 +61,21 @@ fn names_stay_text_and_no_page_has_a_barrier() {
         (format!("machine/{long}"), &text),
         ("apps".to_owned(), &long),
         (format!("app/{long}"), &text),
+        (format!("app/{long}?tab=variables"), "NOTE"),
+        (format!("app/{long}?tab=domains"), &zone),
+        (format!("app/{long}?tab=data"), "No add-ons"),
+        ("alarms".to_owned(), &text),
+        ("notifications".to_owned(), &long),
+        ("nodes".to_owned(), "leader"),
+        ("node/1".to_owned(), "Memory reserved"),
+        ("pools".to_owned(), "No node pools"),
+        ("networks".to_owned(), "0 of 101"),
+        (format!("network/{long}"), "10.9.0.0/24"),
+        ("certificates".to_owned(), "No certificates"),
+        ("backups".to_owned(), "No backups are scheduled"),
+        ("teams".to_owned(), "Teams"),
+        ("upgrades".to_owned(), "No upgrade has been run"),
+        ("standby".to_owned(), "Not set up"),
         ("names".to_owned(), &zone),
         (format!("zone/{zone}"), "<b>bold</b>"),
         (format!("service/{long}"), "10.0.0.1:80"),
@@ -107,16 +131,24 @@ fn common_jobs_have_forms() {
 
     browser.go("machines");
     browser.press("Rack 2: 2 uninitialized");
-    browser.press("Reboot 2");
+    browser.press("Select all 2");
+    browser.press("Reboot");
     browser.press("Review");
     browser.shows("2 machines B1, B2");
+    browser.fill("Type 2 to confirm", "3");
+    browser.press("Reboot");
+    browser.shows("Nothing was changed");
+    browser.fill("Type 2 to confirm", "2");
     browser.confirm("Reboot");
     browser.shows("Reboots");
     browser.press("Rack 1: 2 uninitialized");
     browser.shows("Rack 1");
-    browser.press("Retire 2");
+    browser.press("Select A1");
+    browser.press("Select A2");
+    browser.press("Retire");
     browser.fill("Reason", "sold");
     browser.press("Review");
+    browser.fill("Type 2 to confirm", "2");
     browser.confirm("Retire");
     browser.shows("2 retiring");
 
@@ -167,7 +199,17 @@ fn common_jobs_have_forms() {
 }
 
 #[test]
-fn the_overview_lists_agents() {
+fn apps_and_nodes_link_to_each_other() {
     let cluster = Cluster::start_with_agents(1, 1);
-    console_of(&cluster.nodes[0]).shows("agent1");
+    crate::running::declare(&cluster, "shop", &[crate::running::RUN]);
+    crate::running::Source::new().deploy(&cluster, "shop");
+    let browser = console_of(&cluster.nodes[0]);
+    browser.press("agent1");
+    browser.press("shop");
+    browser.shows("Recent deploys");
+    browser.press("agent1");
+    browser.press("Drain");
+    browser.confirm("Drain");
+    browser.shows("drained");
+    browser.assert_clean();
 }

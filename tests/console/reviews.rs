@@ -164,7 +164,10 @@ fn a_rollback_lasts_and_failures_are_visible() {
     browser.shows("serving, 2 of 2");
     assert_eq!(get(&cluster, "apps/web")["serving"]["release"], 1);
     assert_eq!(get(&cluster, "apps/web/releases")["items"][0]["release"], 2);
-    assert!(!browser.text().contains("Roll back"), "release 2 is newer");
+    browser.until(
+        "release 2 is newer",
+        "return !document.body.innerText.includes('Roll back')",
+    );
 
     // Everything that would bring the variable back announces it.
     for action in ["Deploy", "Roll out"] {
@@ -172,6 +175,7 @@ fn a_rollback_lasts_and_failures_are_visible() {
         browser.shows("spec.env.MODEnone → (hidden)");
         browser.confirm("Cancel");
     }
+    browser.press("Variables");
     browser.press("Add variable");
     browser.fill("Name", "COLOR");
     browser.press("Review");
@@ -206,7 +210,7 @@ fn a_rollback_lasts_and_failures_are_visible() {
     browser.until(
         "the app is down, with a reason",
         "return document.querySelector('.about .state.bad')?.innerText === 'down'
-            && document.querySelector('.notice.bad').innerText.includes('status 3')
+            && document.querySelector('.notice.bad')?.innerText.includes('status 3')
             && !/rolling out|1 [(]active[)]/.test(document.body.innerText)",
     );
     browser.assert_clean();

@@ -1,24 +1,38 @@
+// @ts-nocheck
 // Shows the page that the address names, and keeps it current.
 //
 // A page is `{ section, title, topic, load, view }`: `load` reads what it shows, `view` draws that, and `topic` says at which
 // events it is read again. One with `everyMs` is also read by the clock, since it shows what the log does not have.
+// `manual` is its page in the manual, and `fixes` has the dialogs that a link with `?do=ACTION` opens.
 
 import { send } from "./core/api.js";
 import { render } from "./core/dom.js";
 import { follow, paced } from "./core/live.js";
-import { isRevision, past, place } from "./core/place.js";
+import { here, isRevision, past, place, to } from "./core/place.js";
 import { identify, mayRead, resume, session } from "./core/session.js";
 import { access } from "./pages/access.js";
-import { app } from "./pages/app.js";
+import { alarms } from "./pages/alarms.js";
+import { app } from "./pages/app/index.js";
 import { apps } from "./pages/apps.js";
+import { backups } from "./pages/backups.js";
+import { certificates } from "./pages/certificates.js";
 import { key, keys } from "./pages/keys.js";
 import { machine } from "./pages/machine.js";
 import { machines } from "./pages/machines.js";
 import { names, service, zone } from "./pages/names.js";
+import { network, networks } from "./pages/networks.js";
+import { node } from "./pages/node.js";
+import { nodes } from "./pages/nodes.js";
+import { notifications } from "./pages/notifications.js";
 import { objects } from "./pages/objects.js";
 import { overview } from "./pages/overview.js";
+import { pool, pools } from "./pages/pools.js";
 import { settings } from "./pages/settings.js";
+import { standby } from "./pages/standby.js";
+import { team, teams } from "./pages/teams.js";
 import { difference, story, timeline } from "./pages/timeline.js";
+import { upgrades } from "./pages/upgrades.js";
+import { badge, readAlarms } from "./parts/alarms.js";
 import { approvalPage, frame, signInPage, visitPage } from "./parts/frame.js";
 import { readTime } from "./parts/time.js";
 import { heading, notice, prose } from "./parts/widgets.js";
@@ -28,8 +42,20 @@ const PAGES = new Map(
     "": overview,
     ...{ machines, machine, apps, app, names, zone, service, objects, storage: objects },
     ...{ keys, kv: key, access, settings, timeline, difference },
+    ...{ alarms, notifications, channel: notifications, nodes, node, pools, node_pool: pool, teams, team },
+    ...{ networks, network, certificates, certificate: certificates, backups, upgrades, standby },
   }),
 );
+/** Search results that are rows of another page. */
+const REDIRECTS = new Map(
+  Object.entries({
+    record: (name) => to(`zone/${name.split("/")[0]}`, { q: name.split("/")[1] }),
+    setting: (q) => to("settings", { q }),
+    lease: (q) => to("networks", { q }),
+    service_address: () => to("networks"),
+  }),
+);
+const BADGE_MS = 20_000;
 const root = document.getElementById("console");
 
 /** What is on the screen; it stays while the next page is read. */
@@ -46,7 +72,14 @@ function draw() {
   if (!session.who) return render(root, signInPage());
   const { page, at, data, problem } = shown ?? {};
   const content = problem ? [heading(page.title(at)), notice("bad", prose(problem.message))] : page?.view(data, at);
-  render(root, frame({ section: page?.section, content, isLoading, others, redraw }));
+  const manual = page?.manual instanceof Function ? page.manual(at) : page?.manual;
+  render(root, frame({ section: page?.section, manual, content, isLoading, others, redraw }));
+  showTitle();
+}
+
+/** The count of alarms shows in a tab that is in the background. */
+function showTitle() {
+  if (shown) document.title = `${badge.count ? `(${badge.count}) ` : ""}${shown.page.title(shown.at)} · Onward`;
 }
 
 function redraw() {
@@ -64,6 +97,7 @@ function show() {
     return draw();
   }
   const at = place();
+  if (REDIRECTS.has(at.kind)) return location.replace(REDIRECTS.get(at.kind)(at.name));
   const page = PAGES.get(at.kind) ?? story;
   const isOther = shown && (shown.at.kind !== at.kind || shown.at.name !== at.name);
   const reload = paced(async () => {
@@ -78,7 +112,7 @@ function show() {
     const isFirst = isLoading;
     [shown, isLoading] = [{ page, at, ...read }, false];
     draw();
-    if (isFirst) arrive(page.title(at), isOther);
+    if (isFirst) arrive(isOther);
   });
   isLoading = true;
   redraw();
@@ -96,11 +130,24 @@ async function load(page, at) {
   return page.load(at);
 }
 
-function arrive(title, isOtherPage) {
-  document.title = `${title} · Onward`;
-  if (!isOtherPage) return;
-  scrollTo(0, 0);
-  document.querySelector("h1")?.focus({ preventScroll: true });
+function arrive(isOtherPage) {
+  if (isOtherPage) {
+    scrollTo(0, 0);
+    document.querySelector("h1")?.focus({ preventScroll: true });
+  }
+  const { page, at, data } = shown;
+  if (!at.query.do) return;
+  // A reload must not open the dialog again.
+  history.replaceState(null, "", here({ do: null }));
+  draw();
+  if (data && !past() && Object.hasOwn(page.fixes ?? {}, at.query.do)) page.fixes[at.query.do](data, at);
+}
+
+async function readBadge() {
+  if (!session.who) return;
+  await readAlarms(0).catch(() => {});
+  showTitle();
+  redraw();
 }
 
 function repeat(work, ms, signal) {
@@ -124,7 +171,13 @@ async function start() {
 }
 
 await start();
-session.onchange = show;
+readBadge();
+setInterval(readBadge, BADGE_MS);
+session.onchange = () => {
+  show();
+  readBadge();
+};
+addEventListener("redraw", redraw);
 addEventListener("hashchange", () =>
   session.cli || session.visit || /^#(ticket=|login=|app=|sso$)/.test(location.hash) ? start() : show(),
 );

@@ -1,7 +1,9 @@
-//! The web console. Serves the files in `page/` unchanged at `/ui/`.
+//! The web console. Serves the files in `page/` unchanged at `/ui/`, and the manual at `/ui/manual/`.
 //!
 //! The console is an ordinary API client with no permissions of its own, so loading it requires no authentication. It
 //! consists of plain JavaScript modules with no build step (decision 0033). Start reading at `page/main.js`.
+
+mod manual;
 
 use axum::Router;
 use axum::extract::Path;
@@ -12,20 +14,7 @@ use axum::routing::get;
 use sha2::{Digest, Sha256};
 use std::sync::LazyLock;
 
-macro_rules! files {
-    ($($name:literal)*) => {
-        &[$(($name, include_str!(concat!("../page/", $name)))),*]
-    };
-}
-
-const FILES: &[(&str, &str)] = files! {
-    "index.html" "icon.svg" "style.css" "main.js"
-    "core/api.js" "core/dom.js" "core/live.js" "core/place.js" "core/session.js" "core/words.js"
-    "parts/changes.js" "parts/dialog.js" "parts/events.js" "parts/folder.js" "parts/frame.js" "parts/inventory.js"
-    "parts/output.js" "parts/racks.js" "parts/search.js" "parts/time.js" "parts/widgets.js"
-    "pages/access.js" "pages/app.js" "pages/apps.js" "pages/keys.js" "pages/machine.js" "pages/machines.js" "pages/names.js"
-    "pages/objects.js" "pages/overview.js" "pages/settings.js" "pages/timeline.js"
-};
+const FILES: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
 /// Only the page's own files run, it talks to its own node alone, and no text ever becomes markup.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; img-src 'self'; \
@@ -81,6 +70,9 @@ pub fn to_https() -> Router {
 }
 
 fn file(name: &str, headers: &HeaderMap) -> Response {
+    if let Some(html) = name.strip_prefix("manual/").and_then(manual::page) {
+        return (GUARDS, axum::response::Html(html)).into_response();
+    }
     let Some((_, text)) = FILES.iter().find(|(known, _)| *known == name) else {
         return (
             StatusCode::NOT_FOUND,
@@ -110,7 +102,6 @@ mod tests {
     use super::*;
     use axum::body::Body;
     use axum::http::Request;
-    use std::collections::BTreeSet;
     use tower::ServiceExt;
 
     async fn ask(router: Router, path: &str, (name, value): (HeaderName, &str)) -> Response {
@@ -119,20 +110,6 @@ mod tests {
             .oneshot(request.expect("a request"))
             .await
             .expect("an answer")
-    }
-
-    #[test]
-    fn every_file_of_the_page_is_served() {
-        let mut found = BTreeSet::new();
-        for folder in ["", "core/", "parts/", "pages/"] {
-            for entry in std::fs::read_dir(format!("page/{folder}")).expect("a folder") {
-                let entry = entry.expect("readable");
-                if entry.path().is_file() {
-                    found.insert(format!("{folder}{}", entry.file_name().display()));
-                }
-            }
-        }
-        assert_eq!(found, FILES.iter().map(|(name, _)| (*name).to_owned()).collect());
     }
 
     #[tokio::test]

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Requests to the node that served the page.
 
 import { past, queryString } from "./place.js";

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Views are functions from data to trees of `h(...)`, and `render` makes the document match a tree. Nothing here parses
 // markup: a string is always a text node.
 
@@ -19,7 +20,10 @@ export function h(name, ...children) {
 
 class Tree {
   constructor(tag, identity, attributes, children) {
-    Object.assign(this, { tag, identity, attributes, children });
+    this.tag = tag;
+    this.identity = identity;
+    this.attributes = attributes;
+    this.children = children;
   }
 }
 

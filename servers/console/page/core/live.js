@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Keeps a page current. It is read, then the journal is followed from there, and at each event it is read again: so a page has
 // no model of its own that could differ from the node's.
 //

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Where the person is, and when: all of it stands behind the `#`, so that a link shows a colleague the same.
 // The page of an object is at its name in the API, as `#/machine/S1001?at=1200`.
 

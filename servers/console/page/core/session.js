@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Who is signed in, and what they may do. The browser keeps a session, never the token, and only while a tab is open: a new tab
 // asks the others. There are no cookies, which would also go to the apps on other ports of the node.
 
@@ -9,7 +10,7 @@ const FLOW = "onward.flow";
 const tabs = new BroadcastChannel(STORED);
 
 export const session = {
-  /** The answer of `/v1/whoami`; null while nobody is signed in. */
+  /** @type {Schemas["WhoAmI"] | null} The answer of `/v1/whoami`; null while nobody is signed in. */
   who: null,
   /** Why nobody is. */
   trouble: "",

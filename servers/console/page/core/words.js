@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Numbers and times as the console says them.
 
 import { now } from "./api.js";
@@ -24,6 +25,7 @@ export function size(bytes) {
 }
 
 export function duration(ms) {
+  if (ms < 1000) return "under 1 s";
   const units = [
     [86_400_000, "d"],
     [3_600_000, "h"],
@@ -38,6 +40,23 @@ export function moment(time) {
   const [then, today] = [new Date(time), new Date(now())];
   if (then.toDateString() === today.toDateString()) return TIME.format(then);
   return Math.abs(then - today) < 300 * 86_400_000 ? DAY.format(then) : YEAR.format(then);
+}
+
+/** `5 min ago`, or `in 3 d`. Pages are drawn again too rarely for seconds. */
+export function relative(time) {
+  const ms = now() - new Date(time);
+  if (Math.abs(ms) < 60_000) return ms > -2000 ? "just now" : "in under a minute";
+  // Otherwise four hours from a moment ago would be "in 3 h".
+  return ms > 0 ? `${duration(ms)} ago` : `in ${duration(-ms * 1.02)}`;
+}
+
+/** An actor of the event log: `cli:ann@desk` is `ann@desk`, and Onward's own tasks are `Onward`. */
+export function actor(name) {
+  if (/^(applier|raft):/.test(name)) return name === "applier:pushes" ? "git push" : "Onward";
+  return name
+    .replace(/^(cli|token):/, "")
+    .replace(/^node:/, "node ")
+    .replace(/^http:/, "client at ");
 }
 
 /** The hour that begins at `start`. */

@@ -1,17 +1,21 @@
+// @ts-nocheck
 // Tokens, roles and secrets.
 
 import { base64url, hex, now, path, readAll, write } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { mayRead, mayWrite, session } from "../core/session.js";
 import { hourOf, linesOf, number, shortened } from "../core/words.js";
+import { copyButton } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
-import { button, heading, link, name, paged, prose, quiet, rowButton, section, state, table, when } from "../parts/widgets.js";
+import { numeric, sortable } from "../parts/list.js";
+import { button, heading, link, name, prose, quiet, rowButton, section, state, when } from "../parts/widgets.js";
 
 const ROWS = 20;
 
 export const access = {
   section: "access",
+  manual: "guides/access-control.md",
   title: () => "Access",
   topic: () => ({ area: AREAS.access }),
 
@@ -29,12 +33,17 @@ export const access = {
       Token: (one) => link("token", one.name),
       Roles: (one) => one.roles.join(", "),
       "Expires?": (one) => (one.expired ? state("expired", "bad") : (when(one.expires) ?? "never")),
-      "Last used?": (one) => one.last_used && hourOf(one.last_used),
+      "Last used?": { show: (one) => one.last_used && hourOf(one.last_used), by: (one) => one.last_used },
       actions:
         may("token") &&
         ((one) =>
           may("token", one.name) &&
-          removal("Revoke", "token", one, "All requests, streams and sessions that use this token end immediately.")),
+          removal(
+            "Revoke",
+            "token",
+            one,
+            `${one.name === session.who.token.name ? "You are signed in with this token. " : ""}All requests, streams and sessions that use this token end immediately.`,
+          )),
     };
     const roleCells = {
       Role: (one) => (one.built_in ? one.name : link("role", one.name)),
@@ -47,11 +56,11 @@ export const access = {
     };
     const secretCells = {
       Secret: (one) => link("secret", one.name),
-      "Revision#": (one) => number(one.modified),
+      "Revision#": numeric((one) => one.modified, number),
       actions:
         may("secret") && ((one) => may("secret", one.name) && removal("Remove", "secret", one, "The value cannot be recovered.")),
     };
-    const list = (key, items, cells) => paged(key, items, (some) => table(some, cells), ROWS);
+    const list = (key, items, cells) => sortable(key, items, cells, "None.", ROWS);
     return [
       heading("Access", !session.who.token && quiet(prose("Access control is off. Run `onward secure` to enable it."))),
       tokens &&
@@ -77,16 +86,31 @@ function removal(verb, kind, { name, modified }, about) {
   // Tokens and secrets have no conditional delete.
   const expect = kind === "role" ? modified : undefined;
   const apply = () => write("DELETE", `${kind}s/${encodeURIComponent(name)}`, undefined, { expect });
-  return rowButton(verb, name, () => ask({ title: `${verb} ${kind} ${name}`, about, verb, danger: true, apply }));
+  return rowButton(verb, name, () =>
+    ask({ title: `${verb} ${kind} ${name}`, about, verb, danger: true, done: `${verb}d ${kind} ${name}`, apply }),
+  );
 }
 
-/** The secret is made here, and only its hash is sent. */
-function createToken(roles) {
+/** A secret is made here, and only its hash is sent. */
+export async function newSecret() {
+  if (!crypto.subtle) throw new Error("The browser can create a token only over HTTPS. Use the CLI instead.");
+  const secret = `onward_${base64url(crypto.getRandomValues(new Uint8Array(32)))}`;
+  return { secret, hash: hex(new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(secret)))) };
+}
+
+export const secretView = (text, what) => h("div.revealed", h("pre.secret", text), copyButton(text, what));
+
+async function createToken(roles) {
+  const teams = mayRead("team") ? await readAll("teams") : [];
   ask({
     title: "New token",
     fields: {
       name: { label: "Name", hint: "Identifies the user or client in the event log" },
-      role: { label: "Role", options: roles.map((role) => role.name), value: "reader" },
+      role: {
+        label: "Role",
+        options: [...roles.map((role) => role.name), ...teams.map((team) => `team:${team.name}`)],
+        value: "reader",
+      },
       days: {
         label: "Expires in (days)",
         type: "number",
@@ -98,11 +122,13 @@ function createToken(roles) {
     },
     verb: "Create",
     async apply({ name, role, days }) {
-      const secret = `onward_${base64url(crypto.getRandomValues(new Uint8Array(32)))}`;
-      const hash = hex(new Uint8Array(await crypto.subtle.digest("SHA-256", new TextEncoder().encode(secret))));
+      const { secret, hash } = await newSecret();
       await write("POST", "tokens", { name, hash, roles: [role], expires: days && new Date(now() + days * 86_400_000) });
       return {
-        result: [h("p", prose(`Token \`${name}\` created. Copy it now. It will not be shown again.`)), h("pre.secret", secret)],
+        result: [
+          h("p", prose(`Token \`${name}\` created. Copy it now. It will not be shown again.`)),
+          secretView(secret, "token"),
+        ],
       };
     },
   });
@@ -119,6 +145,7 @@ function setRole(role) {
     title: role ? `Edit role ${role.name}` : "New role",
     fields: { ...(!role && { name: { label: "Name" } }), rules },
     verb: "Save",
+    done: "Role saved",
     apply: ({ name = role.name, rules }) =>
       write("PUT", path`roles/${name}`, { rules: linesOf(rules) }, { expect: role?.modified ?? 0 }),
   });
@@ -130,6 +157,7 @@ function putSecret() {
     about: "The value is passed to apps and is never displayed. An existing secret with the same name is replaced.",
     fields: { name: { label: "Name" }, value: { label: "Value", type: "password", autocomplete: "new-password" } },
     verb: "Save",
+    done: ({ name }) => `Secret ${name} saved`,
     apply: ({ name, value }) => write("PUT", path`secrets/${name}`, { value }),
   });
 }

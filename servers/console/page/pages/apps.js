@@ -1,3 +1,4 @@
+// @ts-nocheck
 // All apps, those that need somebody first.
 
 import { path, readAll, write } from "../core/api.js";
@@ -7,7 +8,8 @@ import { number, shortened } from "../core/words.js";
 import { reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
-import { button, filter, heading, link, paged, state, table, when } from "../parts/widgets.js";
+import { sortable } from "../parts/list.js";
+import { button, filter, heading, link, state, when } from "../parts/widgets.js";
 
 const RANKS = ["bad", "fair", "well", "idle"];
 const GROUPS = { bad: "failing", fair: "updating", well: "serving", idle: "not running" };
@@ -30,6 +32,7 @@ const routes = ({ spec }) => (spec.routes ?? []).map(({ host, path = "" }) => ho
 
 export const apps = {
   section: "apps",
+  manual: "guides/apps.md",
   title: () => "Apps",
   topic: () => ({ area: AREAS.apps }),
 
@@ -53,14 +56,17 @@ export const apps = {
     };
     return [
       heading("Apps", groups, filter("q", "Filter by name, route or state"), mayWrite("app") && button("New app", create)),
-      paged("row", found, (some) =>
-        table(some, cells, q ? "No apps match the filter." : "No apps yet. Run `onward deploy .` to deploy a directory."),
+      sortable(
+        "row",
+        found,
+        cells,
+        q ? "No apps match the filter." : "No apps yet. Choose New app, or run `onward deploy .` in a directory.",
       ),
     ];
   },
 };
 
-function create() {
+export function create() {
   ask({
     title: "New app",
     fields: {
@@ -73,6 +79,7 @@ function create() {
       host: { label: "Host", optional: true, hint: "The host name that the ingress routes to this app" },
     },
     verb: "Create and deploy",
+    done: ({ name }) => `App ${name} created, and its deploy started`,
     async review({ name, kind, source, ref, run, port, host }) {
       const from = kind === "image" ? { image: source } : { source: { repository: source, ref: ref || "main" } };
       const spec = { ...from, run, port, routes: host ? [{ host }] : [] };

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Keys by folder, and one key with its value.
 
 import { optional, path, read, write } from "../core/api.js";
@@ -6,6 +7,7 @@ import { to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
 import { count, number, size } from "../core/words.js";
 import { overwriteWarning, reviewManifest } from "../parts/changes.js";
+import { copyButton } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { folder, readFolder } from "../parts/folder.js";
@@ -17,6 +19,7 @@ const route = (key) => (key === "watch" ? "kv/%77atch" : path`kv/${key}`);
 
 export const keys = {
   section: "keys",
+  manual: "guides/key-value.md",
   title: () => "Keys",
   topic: () => ({ area: "kv" }),
   load: () => readFolder("kv"),
@@ -36,6 +39,7 @@ export const keys = {
 
 export const key = {
   section: "keys",
+  manual: "guides/key-value.md",
   title: ({ name }) => name,
   topic: ({ name }) => ({ object: `kv/${name}` }),
 
@@ -50,7 +54,7 @@ export const key = {
     const apply = () => write("DELETE", route(key), undefined, { expect: modified });
     const actions = mayWrite("kv", key) && [
       value != null && button("Edit", () => put(pair)),
-      button("Delete", () => ask({ title: `Delete ${key}`, verb: "Delete", danger: true, apply })),
+      button("Delete", () => ask({ title: `Delete ${key}`, verb: "Delete", danger: true, done: `Deleted ${key}`, apply })),
     ];
     const above = h("a", { href: to("keys", { prefix: key.slice(0, key.lastIndexOf("/") + 1) }) }, "Parent directory");
     return [
@@ -58,6 +62,7 @@ export const key = {
       section(
         value == null ? "Value (base64)" : "Value",
         h("pre.screen", { tabindex: 0, role: "group", "aria-label": "Value" }, value ?? pair.value_base64),
+        copyButton(value ?? pair.value_base64, "value"),
       ),
       why(`kv/${key}`, story),
     ];
@@ -73,6 +78,7 @@ function put(pair) {
       value: { label: "Value", type: "text area", value: pair.value, optional: true },
     },
     verb: "Save",
+    done: ({ key = pair.key }) => `Saved ${key}`,
     async review({ key = pair.key, value }) {
       // A text area turns CRLF into LF.
       const usesCrlf = pair.value?.includes("\r\n") && !/(?<!\r)\n/.test(pair.value);

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // One machine: its state, why it is so, and its power.
 
 import { optional, path, read, send, write } from "../core/api.js";
@@ -6,11 +7,15 @@ import { past, to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
 import { linesOf } from "../core/words.js";
 import { reviewManifest } from "../parts/changes.js";
+import { copyable } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { TONES } from "../parts/racks.js";
-import { button, columns, facts, heading, name, quiet, section, state, table, when } from "../parts/widgets.js";
+import { button, columns, empty, facts, heading, link, name, quiet, section, state, table, when } from "../parts/widgets.js";
+import { mayReadNodes, nodeLink, nodeState } from "./nodes.js";
 import { absent } from "./timeline.js";
+
+const APPS_MAX = 40;
 
 /** The states that people choose, by the state that a machine is in. */
 const NEXT = {
@@ -25,33 +30,64 @@ const NEXT = {
 
 export const machine = {
   section: "machines",
+  manual: "guides/machines.md",
   title: ({ name }) => name,
-  topic: () => ({ area: ["machines", "progress", "power", "reboots"] }),
+  topic: () => ({ area: ["machines", "progress", "power", "reboots", "apps", "rollouts", "boots", "boot_templates"] }),
 
   async load({ name }) {
     const machine = await optional(read(path`machines/${name}`));
     const serial = machine?.serial ?? name;
-    const [power, story] = await Promise.all([
+    const [power, story, boot, nodes] = await Promise.all([
       machine?.bmc && read(path`machines/${serial}/power`, { optional: true }),
       readWhy(`machine/${serial}`),
+      machine && optional(read(path`machines/${serial}/boot`)),
+      machine && mayReadNodes() && read("nodes"),
     ]);
-    return { machine, power, story };
+    const node = nodes && (nodes.nodes.findLast(({ agent }) => agent?.machine === serial) ?? null);
+    return { machine, power, story, documents: boot?.documents ?? [], node };
   },
 
-  view({ machine, power, story }, at) {
+  view({ machine, power, story, documents, node }, at) {
     if (!machine) return absent(at, story);
     const { serial, status } = machine;
     const condition = [
       state(machine.state, TONES[machine.state]),
-      quiet("since ", when(status.since), status.reason && [": ", name(status.reason)]),
+      quiet(when(status.since), status.reason && [": ", name(status.reason)]),
     ];
     const side = [section("Details", place(machine)), machine.bmc && controller(machine, power), notes(machine)];
     return [
       heading(name(serial), condition, mayWrite("machine", serial) && actions(machine), revertButton("machine", serial)),
-      columns(why(`machine/${serial}`, story), side),
+      columns([workload(node), boot(documents), why(`machine/${serial}`, story)], side),
     ];
   },
+
+  fixes: {
+    mark_healthy: ({ machine }) => machine && setState(machine),
+    reboot: ({ machine }) => machine?.bmc && setPower(machine),
+  },
 };
+
+/** `node` is `false` if the user may not see nodes. */
+function workload(node) {
+  if (!node) return node === null && section("Apps", empty("No agent runs on this machine."));
+  const apps = node.apps.slice(0, APPS_MAX).map((app, index) => [index > 0 && ", ", link("app", app)]);
+  const more = node.apps.length > APPS_MAX && ` and ${node.apps.length - APPS_MAX} more`;
+  return section(
+    "Apps",
+    facts({ Node: [nodeLink(node), " ", nodeState(node)], Running: apps.length ? [apps, more] : "nothing" }),
+  );
+}
+
+function boot(documents) {
+  const cells = {
+    Document: (one) => one.document,
+    Template: (one) => [
+      one.template && link("boot_template", one.template),
+      one.overridden && quiet(" overridden for the next request"),
+    ],
+  };
+  return section("Network boot", table(documents, cells, "No boot template matches this machine."));
+}
 
 const lines = (values) => values.map((value) => h("div", value));
 const labelLines = (labels) => Object.entries(labels).map(([key, value]) => `${key}=${value}`);
@@ -59,11 +95,12 @@ const labelLines = (labels) => Object.entries(labels).map(([key, value]) => `${k
 function place(machine) {
   const { progress } = machine;
   return facts({
+    Serial: copyable(machine.serial),
     Name: machine.name,
     Rack: [h("a", { href: to("machines", { rack: machine.rack }) }, machine.rack), `, index ${machine.index}`],
     Role: machine.role,
-    Addresses: lines((machine.assigned ?? machine.addresses).map(({ ip, mask_bits }) => `${ip}/${mask_bits}`)),
-    "MAC addresses": lines(machine.macs),
+    Addresses: lines((machine.assigned ?? machine.addresses).map(({ ip, mask_bits }) => copyable(ip, `${ip}/${mask_bits}`))),
+    "MAC addresses": lines(machine.macs.map((mac) => copyable(mac))),
     "Switch port": machine.switch_port,
     Labels: lines(labelLines(machine.labels)),
     "Last boot": progress && [
@@ -84,7 +121,7 @@ function controller({ serial, bmc }, power) {
     state(`${power.action}: ${power.failure ?? power.state}`, power.failure ? "bad" : "fair");
   const known = facts({
     Type: bmc.kind,
-    Address: bmc.address,
+    Address: bmc.address && copyable(bmc.address),
     Power: power?.on != null && [power.on ? "on" : "off", quiet(" at ", when(power.seen_at))],
     "Power action": order,
   });
@@ -106,44 +143,56 @@ function hardware(serial) {
   ask({ title: `Hardware: ${serial}`, about: "Live data from the BMC.", review });
 }
 
-function actions(machine) {
-  const { serial, modified: expect } = machine;
-  const route = path`machines/${serial}`;
-  const reason = { label: "Reason", optional: true };
-  const act = (text, form) => button(text, () => ask({ title: `${text}: ${serial}`, verb: text, ...form }));
-  const power = {
-    label: "Action",
-    options: { cycle: "Reboot", on: "Power on", shutdown: "Shut down", off: "Force power off" },
-  };
+const reason = { label: "Reason", optional: true };
+
+function setPower({ serial }) {
+  const action = { label: "Action", options: { cycle: "Reboot", on: "Power on", shutdown: "Shut down", off: "Force power off" } };
   const boot = {
     label: "Boot from",
     optional: true,
     options: { "": "Default boot order", pxe: "Network", disk: "Disk", setup: "Firmware setup" },
   };
+  ask({
+    title: `Power: ${serial}`,
+    fields: { action, boot, reason },
+    verb: "Confirm",
+    danger: true,
+    done: `Power action for ${serial} requested`,
+    apply: (order) => write("POST", path`machines/${serial}/power`, { ...order, boot: order.boot || undefined }),
+  });
+}
+
+function setState({ serial, state, modified }) {
+  ask({
+    title: `Set state: ${serial}`,
+    fields: { state: { label: `New state (currently ${state})`, options: NEXT[state] }, reason },
+    verb: "Set state",
+    done: (change) => `${serial} is ${change.state}`,
+    apply: (change) => write("POST", path`machines/${serial}/state`, change, { expect: modified }),
+  });
+}
+
+function actions(machine) {
+  const { serial, modified: expect } = machine;
+  const route = path`machines/${serial}`;
+  const act = (text, form) => button(text, () => ask({ title: `${text}: ${serial}`, verb: text, ...form }));
   return [
-    machine.bmc &&
-      act("Power", {
-        fields: { action: power, boot, reason },
-        verb: "Confirm",
-        danger: true,
-        apply: (order) => write("POST", `${route}/power`, { ...order, boot: order.boot || undefined }),
-      }),
-    act("Set state", {
-      fields: { state: { label: `New state (currently ${machine.state})`, options: NEXT[machine.state] }, reason },
-      apply: (change) => write("POST", `${route}/state`, change, { expect }),
-    }),
+    machine.bmc && button("Power", () => setPower(machine)),
+    button("Set state", () => setState(machine)),
     act("Edit", edit(machine)),
     !machine.state.startsWith("retir") &&
       act("Retire", {
         about: "Takes the machine out of service and powers it off.",
         fields: { reason },
         danger: true,
+        done: `${serial} is retiring`,
         apply: (body) => write("POST", `${route}/retire`, body, { expect }),
       }),
     machine.state === "retired" &&
       act("Delete", {
         about: "Deletes the machine and frees its rack position and addresses.",
         danger: true,
+        done: `Deleted ${serial}`,
         apply: () => write("DELETE", route, undefined, { expect }),
       }),
   ];
@@ -164,6 +213,7 @@ function edit({ serial, role, labels, name }) {
       },
     },
     verb: "Apply",
+    done: `Saved ${serial}`,
     async review(values) {
       const pairs = linesOf(values.labels)
         .map((line) => line.split(/\s*=\s*(.*)/, 2))

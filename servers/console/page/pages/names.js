@@ -1,13 +1,16 @@
+// @ts-nocheck
 // Names: zones with their records, services with their instances, and why a question gets its answer.
 
 import { optional, path, read, readAll, send, write } from "../core/api.js";
 import { h } from "../core/dom.js";
-import { past } from "../core/place.js";
+import { go, past, to } from "../core/place.js";
 import { mayRead, mayWrite } from "../core/session.js";
 import { count, linesOf, number, shortened } from "../core/words.js";
 import { changeList, checkUnchanged, overwriteWarning, reviewManifest } from "../parts/changes.js";
+import { copyable } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS, readWhy, revertButton, why } from "../parts/events.js";
+import { numeric, sortable } from "../parts/list.js";
 import {
   button,
   columns,
@@ -18,7 +21,6 @@ import {
   link,
   name,
   notice,
-  paged,
   pager,
   prose,
   quiet,
@@ -38,6 +40,7 @@ const serving = ({ serving, instances }) =>
 
 export const names = {
   section: "names",
+  manual: "guides/dns.md",
   title: () => "DNS and services",
   topic: () => ({ area: AREAS.names }),
 
@@ -49,7 +52,7 @@ export const names = {
   view({ zones, services }) {
     const zoneCells = {
       Zone: (one) => link("zone", one.name),
-      "Records#": (one) => number(one.records),
+      "Records#": numeric((one) => one.records, number),
       "Serial#?": (one) => one.serial,
       "Signed?": (one) => one.signing && "yes",
     };
@@ -59,20 +62,12 @@ export const names = {
         "DNS and services",
         null,
         !past() && mayRead("zone", "") && button("Look up", question),
-        mayWrite("zone") && button("Import zone", importZone),
+        mayWrite("zone") && [button("New zone", createZone), button("Import zone", importZone)],
       ),
       h(
         "div.halves",
-        zones &&
-          section(
-            "Zones",
-            paged("zones", zones, (some) => table(some, zoneCells, "No zones yet."), ROWS),
-          ),
-        services &&
-          section(
-            "Services",
-            paged("services", services, (some) => table(some, serviceCells, "No services yet."), ROWS),
-          ),
+        zones && section("Zones", sortable("zones", zones, zoneCells, "No zones yet.")),
+        services && section("Services", sortable("services", services, serviceCells, "No services yet.")),
       ),
     ];
   },
@@ -98,12 +93,37 @@ function question() {
   });
 }
 
+export function createZone() {
+  ask({
+    title: "New zone",
+    about: "Creates an empty zone. To start from a zone file, choose Import zone on the DNS page.",
+    fields: {
+      name: { label: "Zone", hint: "For example, `example.org`" },
+      server: {
+        label: "Name server",
+        pattern: "[\\w.\\-]+",
+        hint: "The host name of one of your servers, such as `ns1.example.net`",
+      },
+    },
+    verb: "Create",
+    done: ({ name }) => `Zone ${name} created`,
+    async review({ name, server }) {
+      const host = server.replace(/\.?$/, ".");
+      const text = `@ 3600 SOA ${host} hostmaster 1 3600 600 1209600 300\n@ 3600 NS ${host}\n`;
+      const review = await reviewManifest([{ kind: "zone", name, text }], { afterwards: () => go(to(`zone/${name}`)) });
+      if (!review.plan.create) throw new Error(`Zone \`${name}\` already exists.`);
+      return review;
+    },
+  });
+}
+
 function importZone() {
   ask({
     title: "Import zone",
     about: "If the zone already exists, the file replaces all of its records.",
     fields: { name: { label: "Zone" }, file: { label: "Zone file", type: "file" } },
     verb: "Import",
+    done: ({ name }) => `Zone ${name} imported`,
     review: async ({ name, file }) => reviewManifest([{ kind: "zone", name, text: await textOf(file) }]),
   });
 }
@@ -121,6 +141,7 @@ async function textOf(file) {
 
 export const zone = {
   section: "names",
+  manual: "guides/dns.md",
   title: ({ name }) => name,
   topic: ({ name }) => ({ object: `zone/${name}` }),
 
@@ -129,20 +150,26 @@ export const zone = {
     return {
       zone,
       story,
-      records: zone && (await read(path`zones/${name}/records`, { cursor, limit: ROWS, host: q })),
+      records:
+        zone &&
+        (await read(path`zones/${name}/records`, { cursor, limit: ROWS, ...(q === "@" ? { host: q } : { contains: q }) })),
     };
   },
 
   view({ zone, records, story }, at) {
     if (!zone) return absent(at, story);
     const may = mayWrite("zone", zone.name);
-    const change = (set) => set.type !== "SOA" && rowButton("Edit", `${set.name} ${set.type}`, () => setRecords(zone, set));
+    const change = (set) =>
+      set.type !== "SOA" && [
+        rowButton("Edit", `${set.name} ${set.type}`, () => setRecords(zone, set)),
+        rowButton("Delete", `${set.name} ${set.type}`, () => deleteRecords(zone, set)),
+      ];
     const { signing } = zone;
     const side = facts({
       Serial: zone.serial,
       SOA: h("code", zone.soa),
       "Signed until": when(signing?.valid_until),
-      "DS records": signing?.keys.map((key) => h("div", h("code", key.ds))),
+      "DS records": signing?.keys.map((key) => h("div", copyable(key.ds, h("code", key.ds)))),
     });
     return [
       heading(
@@ -156,7 +183,7 @@ export const zone = {
           section(
             "Records",
             [table(records.items, { ...recordCells, actions: may && change }), pager(records.next)],
-            filter("q", "Filter by name"),
+            filter("q", "Filter by name or data"),
           ),
           why(`zone/${zone.name}`, story),
         ],
@@ -184,29 +211,43 @@ function setRecords(zone, old) {
       },
     },
     verb: "Save",
-    async review(values) {
-      // Removing the edited set first turns a new name or type into a move. If both are the same, the later entry counts.
-      const records = [...(old ? [{ ...old, data: [] }] : []), { ...values, data: linesOf(values.data) }];
-      const route = path`zones/${zone.name}/records`;
-      const readPlan = () => send("POST", `${route}/plan`, { body: { records } });
-      const { changes, notes } = await readPlan();
-      if (!changes.length) return { view: empty("No changes.") };
-      const edited = old && changes.find(({ before }) => before?.name === old.name && before.type === old.type);
-      const isOutdated = edited && JSON.stringify(edited.before) !== JSON.stringify(old);
-      // Planned again, because changes to other records of the zone must not get in the way.
-      async function apply() {
-        const current = await readPlan();
-        checkUnchanged(changes, current.changes);
-        await write("POST", route, { records: current.records }, { expect: current.modified });
-      }
-      const view = [
-        isOutdated && overwriteWarning(`\`${old.name} ${old.type}\``),
-        changeList(changes.map(recordChange)),
-        notes.map((note) => notice("fair", prose(note))),
-      ];
-      return { view, apply };
-    },
+    done: ({ name, type }) => `Saved ${name} ${type}`,
+    review: (values) => reviewRecords(zone, old, [{ ...values, data: linesOf(values.data) }]),
   });
+}
+
+function deleteRecords(zone, old) {
+  const what = `${old.name} ${old.type}`;
+  ask({
+    title: `Delete ${what}`,
+    verb: "Delete",
+    danger: true,
+    done: `Deleted ${what}`,
+    review: () => reviewRecords(zone, old, []),
+  });
+}
+
+async function reviewRecords(zone, old, added) {
+  // Removing the edited set first turns a new name or type into a move. If both are the same, the later entry counts.
+  const records = [...(old ? [{ ...old, data: [] }] : []), ...added];
+  const route = path`zones/${zone.name}/records`;
+  const readPlan = () => send("POST", `${route}/plan`, { body: { records } });
+  const { changes, notes } = await readPlan();
+  if (!changes.length) return { view: empty("No changes.") };
+  const edited = old && changes.find(({ before }) => before?.name === old.name && before.type === old.type);
+  const isOutdated = edited && JSON.stringify(edited.before) !== JSON.stringify(old);
+  // Planned again, because changes to other records of the zone must not get in the way.
+  async function apply() {
+    const current = await readPlan();
+    checkUnchanged(changes, current.changes);
+    await write("POST", route, { records: current.records }, { expect: current.modified });
+  }
+  const view = [
+    isOutdated && overwriteWarning(`\`${old.name} ${old.type}\``),
+    changeList(changes.map(recordChange)),
+    notes.map((note) => notice("fair", prose(note))),
+  ];
+  return { view, apply };
 }
 
 function recordChange({ before, after }) {
@@ -224,6 +265,7 @@ function recordChange({ before, after }) {
 
 export const service = {
   section: "names",
+  manual: "guides/service-discovery.md",
   title: ({ name }) => name,
   topic: () => ({ area: "catalog" }),
 
@@ -245,12 +287,14 @@ export const service = {
       const about = maintenance
         ? "Ends maintenance. DNS responses include the instance again while it is healthy."
         : "Puts the instance in maintenance. DNS responses omit it until you enable it again.";
-      return rowButton(verb, instance, () => ask({ title: `${verb} ${instance}`, about, verb, apply }));
+      return rowButton(verb, instance, () =>
+        ask({ title: `${verb} ${instance}`, about, verb, done: `${verb}d ${instance}`, apply }),
+      );
     }
     const list = table(instances.items, {
       Instance: (one) => name(one.instance),
       State: (one) => (one.maintenance ? state("maintenance", "fair") : state(one.health, one.serving ? "well" : "bad")),
-      Address: (one) => `${one.spec.address}:${one.spec.port}`,
+      Address: (one) => copyable(`${one.spec.address}:${one.spec.port}`),
       "Tags?": (one) => one.spec.tags?.join(", "),
       actions: mayWrite("service", service.name) && maintain,
     });

@@ -1,22 +1,26 @@
+// @ts-nocheck
 // Storages of objects, and files.
 
-import { path, read, request, write } from "../core/api.js";
+import { path, readAll, request, write } from "../core/api.js";
 import { past, place } from "../core/place.js";
 import { mayRead, mayWrite } from "../core/session.js";
 import { number, size } from "../core/words.js";
+import { download } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
 import { folder, readFolder } from "../parts/folder.js";
-import { button, heading, link, name, quiet, rowButton, section, state, table, when } from "../parts/widgets.js";
+import { numeric, sortable } from "../parts/list.js";
+import { button, heading, link, name, rowButton, section, state, when } from "../parts/widgets.js";
 
 export const objects = {
   section: "objects",
+  manual: "guides/files.md",
   title: () => "Objects and files",
   topic: () => ({ area: AREAS.objects }),
 
   async load() {
     const [storages, files] = await Promise.all([
-      mayRead("storage") && read("objects/storages", { limit: 30 }),
+      mayRead("storage") && readAll("objects/storages"),
       mayRead("file") && readFolder("files"),
     ]);
     return { storages, files };
@@ -34,7 +38,7 @@ export const objects = {
     const upload = mayWrite("file") && button("Upload file", put);
     return [
       heading("Objects and files"),
-      storages && section("ZODB storages", [storageList(storages.items), storages.next && quiet("Not all storages are shown.")]),
+      storages && section("ZODB storages", storageList(storages)),
       files &&
         section(
           "Files",
@@ -43,6 +47,8 @@ export const objects = {
         ),
     ];
   },
+
+  fixes: { pack: (_, at) => pack(at) },
 };
 
 function storageList(storages) {
@@ -53,13 +59,13 @@ function storageList(storages) {
       " ",
       (one.packing || one.importing) && state(one.packing ? "packing" : "importing", "fair"),
     ],
-    "Size#": (one) => size(one.bytes) + quota(one),
-    "Objects#": (one) => number(one.objects),
-    "Revisions#?": (one) => number(one.revisions),
+    "Size#": { show: (one) => size(one.bytes) + quota(one), by: (one) => one.bytes },
+    "Objects#": numeric((one) => one.objects, number),
+    "Revisions#?": numeric((one) => one.revisions, number),
     "Last commit#?": (one) => when(one.last_commit),
     actions: mayWrite("storage") && ((one) => mayWrite("storage", one.name) && rowButton("Pack", one.name, () => pack(one))),
   };
-  return table(storages, cells, "No storages yet. A storage is created when a ZODB client connects.");
+  return sortable("storages", storages, cells, "No storages yet. A storage is created when a ZODB client connects.", 20);
 }
 
 function pack({ name }) {
@@ -68,6 +74,7 @@ function pack({ name }) {
     about: "Permanently deletes old object revisions and unreferenced objects.",
     fields: { days: { label: "Days of history to keep", type: "number", min: 0, value: 7 } },
     verb: "Pack",
+    done: `Packing of ${name} started`,
     danger: true,
     apply: ({ days }) => write("POST", path`objects/storages/${name}/pack`, { older_than_s: days * 86_400 }),
   });
@@ -83,6 +90,7 @@ function put() {
       replace: { label: "Overwrite existing file", type: "checkbox" },
     },
     verb: "Upload",
+    done: ({ file }) => `Uploaded ${file.name}`,
     apply: ({ file, name, replace }) =>
       write("PUT", path`files/${/(^|\/)$/.test(name) ? name + file.name : name}`, file, { expect: replace ? null : 0 }),
   });
@@ -92,14 +100,19 @@ function put() {
 function get(file) {
   async function apply() {
     const response = await request("GET", path`files/${file.name}`, { signal: new AbortController().signal });
-    const href = URL.createObjectURL(await response.blob());
-    Object.assign(document.createElement("a"), { href, download: file.name.split("/").pop() }).click();
-    setTimeout(() => URL.revokeObjectURL(href), 60_000);
+    download(await response.blob(), file.name.split("/").pop());
   }
   ask({ title: `Download ${file.name}`, about: size(file.size), verb: "Download", apply });
 }
 
 function remove({ name, modified }) {
   const apply = () => write("DELETE", path`files/${name}`, undefined, { expect: modified });
-  ask({ title: `Remove ${name}`, about: "The file's contents cannot be recovered.", verb: "Remove", danger: true, apply });
+  ask({
+    title: `Remove ${name}`,
+    about: "The file's contents cannot be recovered.",
+    verb: "Remove",
+    danger: true,
+    done: `Removed ${name}`,
+    apply,
+  });
 }

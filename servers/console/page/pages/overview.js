@@ -1,41 +1,36 @@
+// @ts-nocheck
 // The whole site: what is wrong, how much there is, and what happened last.
 
 import { read } from "../core/api.js";
 import { h } from "../core/dom.js";
-import { past, to } from "../core/place.js";
+import { to } from "../core/place.js";
 import { mayRead } from "../core/session.js";
 import { count, duration, number, size, sum } from "../core/words.js";
+import { alarmList, readAlarms } from "../parts/alarms.js";
 import { AREAS, entries, readBack } from "../parts/events.js";
+import { firstSteps } from "../parts/first-steps.js";
+import { usage } from "../parts/meter.js";
 import { TONES } from "../parts/racks.js";
-import {
-  code,
-  columns,
-  facts,
-  heading,
-  link,
-  name,
-  notice,
-  paged,
-  prose,
-  quiet,
-  section,
-  state,
-  table,
-} from "../parts/widgets.js";
+import { columns, facts, heading, link, prose, quiet, section, state, table } from "../parts/widgets.js";
+import { alarmCounts } from "./alarms.js";
 import { isDeploying } from "./apps.js";
+import { memberState, nodeLink, nodeState, troubleFirst } from "./nodes.js";
+import { teamUsage } from "./teams.js";
 
-/** From when on the alarms call a member silent. */
-const SILENCE_MS = 5000;
+const ALARMS_MAX = 6;
+const AGENTS_MAX = 6;
 
 export const overview = {
   section: "",
+  manual: "guides/console.md",
   title: () => "Overview",
   // Programs may write thousands of keys and objects a second: the clock is enough for those.
-  topic: () => ({ area: [AREAS.machines, AREAS.apps, AREAS.names, AREAS.access, AREAS.settings].flat() }),
+  topic: () => ({ area: [AREAS.machines, AREAS.apps, AREAS.names, AREAS.access, AREAS.settings, AREAS.alarms].flat() }),
   everyMs: 3000,
 
   async load() {
-    const [summary, teams, rollouts, lately] = await Promise.all([
+    const [alarms, summary, teams, rollouts, lately] = await Promise.all([
+      readAlarms(ALARMS_MAX),
       mayRead("cluster") && read("summary"),
       !mayRead("cluster") && mayRead("team") && read("teams"),
       mayRead("app") && read("rollouts"),
@@ -46,6 +41,7 @@ export const overview = {
     const asked = lately.items.filter(({ actor, events }) => !/^(applier|node|raft):/.test(actor) || events.some(isFinalFailure));
     const hasAgents = Boolean(summary?.agents) && mayRead("app");
     return {
+      alarms,
       summary,
       teams: teams?.items ?? [],
       agents: hasAgents ? (await read("nodes")).nodes.filter((node) => node.agent) : [],
@@ -54,21 +50,22 @@ export const overview = {
     };
   },
 
-  view({ summary, teams, agents, rollouts, lately }) {
+  view({ alarms, summary, teams, agents, rollouts, lately }) {
     const history = section("Recent activity", entries(lately), h("a", { href: to("timeline") }, "View timeline"));
-    if (teams.length > 0) return [heading("Overview"), teams.map(team), history];
-    if (!summary) return [heading("Overview", quiet("Your token has access to only part of the site.")), history];
-    const { alarms, first_steps, servers } = summary;
-    return [
-      heading(
-        "Overview",
-        alarms.length ? state(count(alarms.length, "alarm"), "bad") : state(past() ? "No alarms recorded" : "No alarms", "well"),
-      ),
-      alarms.length > 0 &&
-        h(
-          "div.alarms",
-          alarms.map((alarm) => notice("bad", prose(alarm.text))),
+    const more = alarms.total > alarms.items.length && h("a", { href: to("alarms") }, `View all ${count(alarms.total, "alarm")}`);
+    const top = [heading("Overview", alarmCounts(alarms), more), alarmList(alarms.items)];
+    if (teams.length > 0)
+      return [
+        top,
+        columns(
+          history,
+          teams.map((team) => section(`Team ${team.name}`, teamUsage(team))),
         ),
+      ];
+    if (!summary) return [top, h("p.quiet", "Your token has access to only part of the site."), history];
+    const { first_steps, servers } = summary;
+    return [
+      top,
       first_steps.length > 0 ? firstSteps(first_steps) : figures(summary, rollouts),
       columns(history, [
         rollouts.length > 0 &&
@@ -90,12 +87,6 @@ export const overview = {
     ];
   },
 };
-
-function firstSteps(steps) {
-  const step = ({ about, command }) => h("li", h("span", about), code(command));
-  const drop = h("p.quiet", "You can also drop a machine inventory file onto this page.");
-  return section("This site is empty. To get started:", [h("ol.steps", steps.map(step)), drop]);
-}
 
 function figures({ machines, apps, zones, services, storages, files }, rollouts) {
   const figure = (path, amount, noun, ...details) =>
@@ -123,63 +114,24 @@ function figures({ machines, apps, zones, services, storages, files }, rollouts)
   );
 }
 
-/** A team's alarms and usage, for members who may not see the whole site. */
-function team({ name, alarms, usage, effective_quota: quota }) {
-  const used = (key, format) => format(usage[key]) + (quota[key] == null ? "" : ` of ${format(quota[key])}`);
-  const mib = (amount) => size(amount * 2 ** 20);
-  return section(`Team ${name}`, [
-    alarms.map((alarm) => notice("bad", prose(alarm))),
-    facts({
-      Apps: used("apps", number),
-      Replicas: used("replicas", number),
-      Memory: used("memory_mib", mib),
-      CPUs: used("cpu_milli", (milli) => `${milli / 1000}`),
-      Storage: used("storage_mib", mib),
-    }),
-  ]);
-}
-
-function nodes({ members, leader, healthy, backups }) {
-  function condition(member) {
-    if (member.healthy === false || member.last_contact_ms > SILENCE_MS) return state("down", "bad");
-    // Only the leader hears from the other members.
-    if (member.last_contact_ms == null) return state("unknown", healthy ? "fair" : "bad");
-    if (!healthy) return state("no quorum", "bad");
-    return state(
-      member.id === leader ? "leader" : member.voter ? "follower" : "learner",
-      member.disk?.nearly_full ? "fair" : "well",
-    );
-  }
-  const list = table(members, {
-    Node: (member) => member.id,
-    State: condition,
-    Address: (member) => member.http_url.replace(/^\w+:\/\//, ""),
+function nodes(servers) {
+  const list = table(servers.members, {
+    Server: (member) => link("node", member.id, `server ${member.id}`),
+    State: (member) => memberState(member, servers),
     "Disk free#": (member) => member.disk && size(member.disk.free_bytes),
   });
-  const age = backups?.newest_age_ms;
-  return section("Nodes", [
-    list,
-    facts({ "Last backup": backups ? (age == null ? "none yet" : `${duration(age)} ago`) : "not scheduled" }),
-  ]);
+  const age = servers.backups?.newest_age_ms;
+  const backup = servers.backups ? (age == null ? "none yet" : `${duration(age)} ago`) : "not scheduled";
+  return section("Servers", [list, facts({ "Last backup": h("a", { href: to("backups") }, backup) })]);
 }
 
-/** The agents that need attention come first. */
 function agentList(all) {
-  const condition = ({ agent, drained_since }) => {
-    if (drained_since) return state(agent.state === "lost" ? "drained, lost" : "drained", "fair");
-    return state(agent.state, { ready: "well", lost: "bad", unreachable: "bad" }[agent.state] ?? "fair");
-  };
-  const isWell = (node) => node.agent.state === "ready" && !node.drained_since;
-  const draw = (nodes) =>
-    table(nodes, {
-      Node: (node) => node.node,
-      Name: ({ agent }) => (agent.machine ? link("machine", agent.machine, agent.name) : name(agent.name)),
-      State: condition,
-      Roles: ({ agent }) => ["builder", "ingress"].filter((role) => agent[role]).join(", "),
-      "Apps#": (node) => number(node.apps.length),
-    });
-  const sorted = [...all].sort((one, other) => isWell(one) - isWell(other));
-  return section("Agents", paged("agents", sorted, draw, 10));
+  const list = table(troubleFirst(all).slice(0, AGENTS_MAX), {
+    Agent: nodeLink,
+    State: nodeState,
+    "Apps#": (node) => number(node.apps.length),
+  });
+  return section("Agents", list, h("a", { href: to("nodes") }, `View all ${number(all.length)}`));
 }
 
 function pools(all) {
@@ -187,7 +139,7 @@ function pools(all) {
     "DHCP pools",
     table(all.slice(0, 5), {
       Range: (pool) => pool.range,
-      "Used#": (pool) => `${number(pool.used)} of ${number(pool.addresses)}`,
+      "In use": (pool) => usage(pool.used, pool.addresses),
     }),
   );
 }

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Time: who did what, the difference of two moments, and the story of any object.
 
 import { readPresent } from "../core/api.js";
@@ -22,6 +23,7 @@ const groups = () =>
 
 export const timeline = {
   section: "timeline",
+  manual: "guides/history.md",
   title: () => "Timeline",
   topic: ({ query }) => ({ area: areasOf(query.area), object: query.object }),
 
@@ -49,7 +51,10 @@ export const timeline = {
       ),
       spans.length > 0 && h("div.lanes", Object.entries(AREAS).map(lane), ends),
       h("div.tools", groups(), span && h("a", { href: span }, "View combined changes")),
-      entries(items, { nothing: next ? "No recent events match. Older events are on the next page." : "No matching events." }),
+      entries(items, {
+        isExact: true,
+        nothing: next ? "No recent events match. Older events are on the next page." : "No matching events.",
+      }),
       pager(next, "before"),
     ];
   },
@@ -60,6 +65,7 @@ const end = (query) => query.to ?? query.at;
 
 export const difference = {
   section: "timeline",
+  manual: "guides/history.md",
   title: () => "Changes",
   // Two revisions always differ in the same way: only a difference from the present moves.
   topic: ({ query }) => ({ area: end(query) ? "system" : areasOf(query.area) }),
@@ -100,7 +106,7 @@ export const difference = {
       authors.items.length > 0 &&
         section(
           "Changed by",
-          entries(authors.items),
+          entries(authors.items, { isExact: true }),
           authors.next &&
             h("a", { href: to("timeline", { at: null, area: query.area, before: authors.next }) }, "Earlier changes"),
         ),
@@ -110,6 +116,7 @@ export const difference = {
 
 /** The page of an object that has no other: how it came to be. */
 export const story = {
+  manual: "guides/history.md",
   title: ({ kind, name }) => name || kind,
   topic: () => ({ area: [AREAS.machines, AREAS.access, "files"].flat() }),
 

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Differences and plans look alike: objects, each with the fields that change.
 
 import { Problem, send, write } from "../core/api.js";

@@ -1,6 +1,8 @@
+// @ts-nocheck
 // Every change goes through one dialog: fields, then what would change, then the deed. A refusal is shown where it was typed.
 
 import { h, render } from "../core/dom.js";
+import { toast } from "./toast.js";
 import { button, notice, prose } from "./widgets.js";
 
 /** A modal dialog, which is gone from the document once it is closed. */
@@ -16,27 +18,41 @@ export function modal(className, label) {
  * - `fields`: by name, each with `label`, and maybe `type` (of an input, or `text area`), `options`, `value`, `hint`, `optional`.
  * - `apply(values)` does it. If it returns `{ result }`, that is shown; otherwise the dialog closes.
  * - `review(values)` in its place returns `{ view, apply }`, without `apply` where there is nothing to do; `step` is its button.
+ * - `confirm`, also from `review`, is a text that has to be typed first. `done` is the confirmation afterwards.
+ *
+ * @param {Form} form
  */
-export function ask({ title, about, fields = {}, verb, step = "Review", danger, apply, review }) {
+export function ask({ title, about, fields = {}, verb, step = "Review", danger, confirm, done, apply, review }) {
   const dialog = modal("form", title);
   let [values, reviewed, result, trouble, isBusy] = [{}, null, null, null, false];
 
   async function submit(event) {
     event?.preventDefault();
     if (isBusy) return;
+    const typed = event?.target.elements.challenge?.value.trim();
     if (event && !reviewed) values = valuesOf(event.target, fields);
     [isBusy, trouble] = [true, null];
     draw();
     try {
       if (review && !reviewed) reviewed = await review(values);
-      else result = (await (reviewed?.apply ?? apply)(values))?.result ?? dialog.close();
+      else await finish(typed);
     } catch (problem) {
       trouble = problem.message;
       if (review && (problem.code === "plan_stale" || problem.status === 412)) await reviewAgain();
     }
     isBusy = false;
     draw();
-    if (reviewed || result) dialog.querySelector(".buttons :last-child").focus();
+    if (reviewed || result) dialog.querySelector("[name=challenge], .buttons :last-child").focus();
+  }
+
+  const challenge = () => !result && (review ? reviewed?.confirm : confirm);
+
+  async function finish(typed) {
+    if (challenge() && typed !== challenge()) throw new Error(`Nothing was changed. Type \`${challenge()}\` to confirm.`);
+    result = (await (reviewed?.apply ?? apply)(values))?.result;
+    if (result) return;
+    dialog.close();
+    if (done) toast(done instanceof Function ? done(values) : done);
   }
 
   async function reviewAgain() {
@@ -68,6 +84,7 @@ export function ask({ title, about, fields = {}, verb, step = "Review", danger, 
         about && !result && h("p.quiet", prose(about)),
         h("div.fields", { hidden: Boolean(reviewed || result) }, Object.entries(fields).map(field)),
         (result ?? reviewed) && h("div.review", { tabindex: 0, role: "group", "aria-label": "Result" }, result ?? reviewed.view),
+        challenge() && field(["challenge", { label: `Type ${challenge()} to confirm` }]),
         trouble && h("div", { role: "alert" }, notice("bad", prose(trouble))),
         h(
           "div.buttons",
@@ -99,7 +116,7 @@ function field([name, { label, type = "text", options, value, hint, optional, ..
   return h(
     "label",
     { key: name, class: type === "checkbox" && "choice" },
-    h("span", label),
+    h("span", { class: optional && "optional" }, label),
     input,
     hint && h("small", prose(hint)),
   );

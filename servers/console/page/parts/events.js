@@ -1,10 +1,11 @@
+// @ts-nocheck
 // The journal as sentences: who did what, and why an object is as it is.
 
 import { optional, readPresent } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { here, past, to } from "../core/place.js";
 import { mayRevert } from "../core/session.js";
-import { commit, number, shortened, size, words } from "../core/words.js";
+import { actor, commit, number, shortened, size, words } from "../core/words.js";
 import { bringBack } from "./changes.js";
 import { button, empty, link, name, quiet, section, when } from "./widgets.js";
 
@@ -28,6 +29,7 @@ export const AREAS = {
   keys: ["kv"],
   access: ["access", "secrets"],
   settings: ["settings", "system"],
+  alarms: ["alarms"],
 };
 
 const NAMED = { boot_templates: "boot_template", secrets: "secret", files: "file", assets: "asset" };
@@ -43,6 +45,7 @@ function subject(event) {
 }
 
 const because = (reason) => (reason ? `: ${shortened(reason, 160)}` : "");
+const problem = (text) => shortened(text.replace(/[:;] see `.*/s, "").replaceAll("`", ""), 160);
 const pairs = (map) =>
   shortened(
     Object.entries(map)
@@ -71,6 +74,7 @@ const SENTENCES = {
   "apps.node_offer_reported": (e) => `node ${e.node} reported its capabilities`,
   "apps.agent": (e) => `agent ${e.node} ${e.step.replace("_", " ")}${because(e.detail)}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,
+  "apps.node_pool": (e) => `node pool ${e.pool}: ${words(e.step)}${because(e.detail)}`,
   "address_plan.plan_set": () => "address plan set",
   "boot_templates.template_set": (e) => `set for ${e.selector || "all machines"}`,
   "files.put": (e) => `uploaded, ${size(e.size)}`,
@@ -97,6 +101,15 @@ const SENTENCES = {
   "access.shared": (e) => `${e.shared ? "shared" : "no longer shared"} with team ${e.team}`,
   "access.required": () => "access control enabled",
   "system.feature_level_raised": (e) => `feature level raised to ${e.level}`,
+  "alarms.raised": (e) => `${e.severity} alarm: ${problem(e.text)}`,
+  "alarms.cleared": (e) => `alarm ended: ${problem(e.text)}`,
+  "alarms.deploy_failed": (e) => problem(e.text),
+  "alarms.delivered": (e) => `notifications sent to channel ${e.name}`,
+  "alarms.channel_set": (e) => `notification channel ${e.name} saved`,
+  "alarms.channel_deleted": (e) => `notification channel ${e.name} deleted`,
+  "alarms.silenced": (e) => `${e.target} silenced${because(e.reason)}`,
+  "alarms.unsilenced": (e) => `silence of ${e.target} ended`,
+  "builds.commit_described": (e) => `commit ${commit(e.commit)} by ${e.author}: ${e.subject}`,
   catalog: (e) => `${e.instance} ${words(e.event)}`,
   builds: (e) => e.build && `build ${e.build} ${e.event}${because(e.reason)}`,
   reboots: (e) => `rolling reboot ${e.round}: ${e.event}${because(e.reason ?? e.failure)}`,
@@ -136,7 +149,7 @@ function what({ events, events_total = events.length }, isOfOne) {
 }
 
 /** Entries of the journal, each with links to its difference and to the site as it was then. */
-export function entries(items, { isOfOne = false, nothing = "No events yet." } = {}) {
+export function entries(items, { isOfOne = false, isExact = false, nothing = "No events yet." } = {}) {
   const entry = (entry) =>
     h(
       "li",
@@ -144,10 +157,10 @@ export function entries(items, { isOfOne = false, nothing = "No events yet." } =
       h(
         "a.when",
         { href: here({ at: entry.revision, before: null }), title: "View this page at this point in time" },
-        when(entry.at),
+        when(entry.at, isExact || past()),
       ),
       h("span.what", what(entry, isOfOne)),
-      h("bdi.who", entry.actor),
+      h("bdi.who", { title: entry.actor }, actor(entry.actor)),
       h(
         "a.revision",
         { href: to("difference", { from: entry.revision - 1, to: entry.revision }), title: "View changes" },

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // Keys and files, a folder at a time.
 
 import { read } from "../core/api.js";

@@ -1,28 +1,65 @@
+// @ts-nocheck
 // What is around every page, and the page of who is not signed in.
 
 import { h } from "../core/dom.js";
 import { live } from "../core/live.js";
-import { to } from "../core/place.js";
+import { past, to } from "../core/place.js";
 import { mayRead, session, signIn, signOut, startSso } from "../core/session.js";
 import { moment, number } from "../core/words.js";
+import { badge } from "./alarms.js";
 import { search } from "./search.js";
 import { timeBar } from "./time.js";
 import { button, code, notice, prose, state } from "./widgets.js";
 
-/** Path, title, and the kinds of which a person has to see one. */
-const SECTIONS = [
-  ["", "Overview"],
-  ["machines", "Machines", "machine"],
-  ["apps", "Apps", "app"],
-  ["names", "DNS", "zone", "service"],
-  ["objects", "Objects", "storage", "file"],
-  ["keys", "Keys", "kv"],
-  ["access", "Access", "token", "role", "secret"],
-  ["settings", "Settings", "settings"],
-  ["timeline", "Timeline"],
-];
+/** By group: the path, the title, and the kinds of which a person has to see one. */
+const MENU = {
+  "": [
+    ["", "Overview"],
+    ["alarms", "Alarms"],
+    ["apps", "Apps", "app"],
+    ["timeline", "Timeline"],
+  ],
+  Infrastructure: [
+    ["machines", "Machines", "machine"],
+    ["nodes", "Nodes", "cluster"],
+    ["pools", "Node pools", "cluster"],
+    ["networks", "Networks", "network"],
+    ["names", "DNS", "zone", "service"],
+    ["certificates", "Certificates", "cluster"],
+  ],
+  Data: [
+    ["objects", "Objects", "storage", "file"],
+    ["keys", "Keys", "kv"],
+    ["backups", "Backups", "cluster"],
+  ],
+  Administration: [
+    ["teams", "Teams", "team"],
+    ["access", "Access", "token", "role", "secret"],
+    ["notifications", "Notifications", "cluster"],
+    ["settings", "Settings", "settings"],
+    ["upgrades", "Upgrades", "cluster"],
+    ["standby", "Standby site", "cluster"],
+  ],
+};
 
-const sections = () => SECTIONS.filter(([, , ...kinds]) => !kinds.length || kinds.some((kind) => mayRead(kind)));
+const visible = (pages) => pages.filter(([, , ...kinds]) => !kinds.length || kinds.some((kind) => mayRead(kind)));
+const sections = () => visible(Object.values(MENU).flat());
+
+/** On a narrow screen, the menu is behind a button. */
+let isMenuOpen = false;
+
+function menu(section, redraw) {
+  const item = ([path, title]) => {
+    const count = path === "alarms" && badge.count > 0 && { "data-count": number(badge.count), class: badge.isCritical && "bad" };
+    return h("a", { href: to(path), "aria-current": path === section && "page", ...count }, title);
+  };
+  const group = ([title, pages]) => visible(pages).length > 0 && [title && h("p", title), visible(pages).map(item)];
+  const onclick = () => {
+    isMenuOpen = false;
+    redraw();
+  };
+  return h("nav.menu", { "aria-label": "Pages", class: isMenuOpen && "open", onclick }, Object.entries(MENU).map(group));
+}
 
 addEventListener("keydown", (event) => {
   const isTyping = event.target.matches("input:not([type=range]), textarea, select");
@@ -33,8 +70,11 @@ addEventListener("keydown", (event) => {
 });
 
 /** `others` are the addresses of the other nodes, for when this one is gone. */
-export function frame({ section, content, isLoading, others, redraw }) {
-  const tab = ([path, title]) => h("a", { href: to(path), "aria-current": path === section && "page" }, title);
+export function frame({ section, manual, content, isLoading, others, redraw }) {
+  const toggleMenu = () => {
+    isMenuOpen = !isMenuOpen;
+    redraw();
+  };
   const { token } = session.who;
   const isLost = live.lostAt != null;
   const elsewhere = others.map((url) => [" ", h("a", { href: `${url}/ui/${location.hash}` }, new URL(url).host)]);
@@ -45,18 +85,16 @@ export function frame({ section, content, isLoading, others, redraw }) {
       h(
         "div.top",
         h("a.brand", { href: to("") }, "onward"),
-        h("nav", { "aria-label": "Pages" }, sections().map(tab)),
+        button("Menu", toggleMenu, { class: "toggle", "aria-expanded": String(isMenuOpen) }),
         h(
           "button.find",
           { type: "button", onclick: () => search(sections()) },
           "Search",
           h("kbd", { "aria-hidden": "true" }, "/"),
         ),
+        h("a.help", { href: `manual/${manual ?? "README.md"}`, target: "_blank" }, "Manual"),
         token && h("span.person", h("bdi", token.name.split(":")[0]), button("Sign out", signOut, { class: "plain" })),
-        h(
-          "span.live",
-          isLost ? state(`Offline since ${moment(live.lostAt)}`, "bad") : state(`Live at rev. ${number(live.revision)}`, "well"),
-        ),
+        h("span.live", connectionState()),
       ),
       timeBar(redraw),
       h(
@@ -70,8 +108,14 @@ export function frame({ section, content, isLoading, others, redraw }) {
           ),
       ),
     ),
+    menu(section, redraw),
     h("main", { "aria-busy": String(isLoading) }, content),
   ];
+}
+
+function connectionState() {
+  if (live.lostAt != null) return state(`Offline since ${moment(live.lostAt)}`, "bad");
+  return past() ? state("Viewing the past", "idle") : state(`Live at rev. ${number(live.revision)}`, "well");
 }
 
 const signInTrouble = () => session.trouble && h("div", { role: "alert" }, notice("bad", prose(session.trouble)));

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // An inventory that was chosen, or dropped onto the page: the node reads it as `onward machine import` does.
 
 import { send } from "../core/api.js";
@@ -29,6 +30,7 @@ export function importInventory(dropped) {
       },
     },
     verb: "Import",
+    done: "Inventory imported",
     async review({ file = dropped, ...defaults }) {
       const {
         machines,

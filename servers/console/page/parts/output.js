@@ -1,19 +1,17 @@
-// The log of an app, and commands in it. Both fill their elements themselves, as output comes.
+// @ts-nocheck
+// Commands in an app, and the screen that they share with logs. Both fill their elements themselves, as output comes.
 
-import { address, base64url, connection, lines, path, pause } from "../core/api.js";
+import { address, base64url, connection, path } from "../core/api.js";
 import { h, render } from "../core/dom.js";
-import { live, untilTurn } from "../core/live.js";
 import { button } from "./widgets.js";
 
 const LINES_MAX = 5000;
 const LINE_CHARS_MAX = 4000;
-/** A node sends a sign of life more often than this. */
-const SILENCE_MS = 30_000;
 /** Colours and moves of the cursor (ECMA-48), which a page does not follow. */
 const ESCAPES = /\x1b(\[[0-?]*[ -/]*[@-~]|\][^\x07\x1b]*(\x07|\x1b\\)|.)/g;
 
 /** The last lines of an output, as one text node. It stays at its end unless the reader has scrolled up. */
-class Screen {
+export class Screen {
   lines = [""];
   wanted = "";
   isDue = false;
@@ -46,59 +44,15 @@ class Screen {
     setTimeout(() => {
       const { element } = this;
       const isAtEnd = element.scrollHeight - element.scrollTop - element.clientHeight < 24;
-      element.textContent = this.lines.filter((line) => line.toLowerCase().includes(this.wanted)).join("\n");
+      const found = this.lines.filter((line) => line.toLowerCase().includes(this.wanted));
+      element.textContent = found.length ? found.join("\n") : `None of the last ${this.lines.length - 1} lines match.`;
       if (isAtEnd) element.scrollTop = element.scrollHeight;
       this.isDue = false;
     }, 50);
   }
 }
 
-const screenElement = (label) => h("pre.screen", { tabindex: 0, role: "group", "aria-label": label, mount() {} });
-
-const bytesOf = (base64) => Uint8Array.from(atob(base64), (char) => char.charCodeAt(0));
-
-/** `which` are parameters of `/logs`. */
-export function log(app, which) {
-  function mount(element) {
-    const oninput = ({ target }) => Object.assign(screen, { wanted: target.value.toLowerCase() }).show();
-    render(
-      element,
-      screenElement("Logs"),
-      h("input", { type: "search", placeholder: "Filter logs", "aria-label": "Filter logs", oninput }),
-    );
-    const screen = new Screen(element.querySelector("pre"));
-    const gone = new AbortController();
-    followLog(app, which, screen, gone.signal);
-    return () => gone.abort();
-  }
-  return h("div.output.log", { key: JSON.stringify([app, which]), mount });
-}
-
-async function followLog(app, which, screen, signal) {
-  let [cursor, said] = [];
-  const say = (text) => text !== said && screen.note(`(${(said = text)})`);
-  while (!signal.aborted) {
-    const [round, follow] = [untilTurn(signal), live.streams];
-    try {
-      const query = { ...which, follow, ...(cursor ? { cursor } : { lines: 200 }) };
-      for await (const some of document.hidden ? [] : lines(path`apps/${app}/logs`, query, round.signal, SILENCE_MS)) {
-        for (const part of some.map((line) => JSON.parse(line))) {
-          const text = part.text ?? (part.text_base64 && new TextDecoder().decode(bytesOf(part.text_base64)));
-          const copy = part.instance && `${part.process ?? "web"}.${part.instance}`;
-          if (text) screen.write(text, copy ? `${copy.padEnd(7)} ` : "");
-          if (part.ended ?? part.problem) say([copy, part.ended ?? part.problem].filter(Boolean).join(" "));
-          cursor = part.cursor ?? cursor;
-          if (part.end && follow) return;
-        }
-      }
-    } catch (problem) {
-      if (problem.status >= 400 && problem.status < 500) say(problem.message);
-    } finally {
-      if (!round.signal.aborted) await pause(2000);
-      round.abort();
-    }
-  }
-}
+export const screenElement = (label) => h("pre.screen", { tabindex: 0, role: "group", "aria-label": label, mount() {} });
 
 /** A line starts a command beside a running copy; while that runs, lines are its input. */
 export function commands(app) {

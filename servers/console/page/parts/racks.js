@@ -1,7 +1,8 @@
+// @ts-nocheck
 // All racks at one glance: a cell for each machine, in its place. A rack is a few paths, however many machines it has.
 
 import { h } from "../core/dom.js";
-import { here, place } from "../core/place.js";
+import { go, here, place, to } from "../core/place.js";
 import { paged } from "./widgets.js";
 
 /** Each takes up to seven elements. */
@@ -36,7 +37,7 @@ export function tally(machines) {
     .map((state) => [state, byState.get(state).length]);
 }
 
-/** `machines` have `rack`, `index` and `state`. */
+/** `machines` have `serial`, `rack`, `index` and `state`. */
 export function racks(machines) {
   const first = machines.reduce((least, { index }) => Math.min(least, index), Infinity);
   const places = machines.reduce((most, { index }) => Math.max(most, index - first + 1), 0);
@@ -51,6 +52,15 @@ export function racks(machines) {
     const about = `Rack ${rack}: ${tally(some)
       .map(([state, count]) => `${count} ${state}`)
       .join(", ")}`;
+    // The cell of a machine in trouble opens that machine.
+    const onclick = (event) => {
+      const { left, top, width } = event.currentTarget.getBoundingClientRect();
+      const [x, y] = [event.clientX - left, event.clientY - top].map((offset) => Math.floor((offset * across) / width));
+      const machine = some.find(({ index }) => index - first === y * across + x);
+      if (!["bad", "gone"].includes(TONES[machine?.state])) return;
+      event.preventDefault();
+      go(to(`machine/${machine.serial}`));
+    };
     const byTone = [...Map.groupBy(some, ({ state }) => TONES[state] ?? "idle")];
     return h(
       "a.rack",
@@ -64,7 +74,7 @@ export function racks(machines) {
       rack,
       h(
         "svg",
-        { viewBox: box, "aria-hidden": "true" },
+        { viewBox: box, "aria-hidden": "true", onclick },
         byTone.map(([tone, alike]) => h(`path.${tone}`, { d: alike.map(cell(tone)).join("") })),
       ),
     );

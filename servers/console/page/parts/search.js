@@ -1,10 +1,11 @@
+// @ts-nocheck
 // Go to anything: pages, and objects by a part of a name or an address.
 
 import { read } from "../core/api.js";
 import { h, render } from "../core/dom.js";
 import { paced } from "../core/live.js";
 import { go, to } from "../core/place.js";
-import { words } from "../core/words.js";
+import { shortened, words } from "../core/words.js";
 import { modal } from "./dialog.js";
 import { name, quiet } from "./widgets.js";
 
@@ -13,6 +14,9 @@ export function search(pages) {
   if (document.querySelector("dialog")) return;
   const dialog = modal("search", "Search");
   let [text, found, chosen, note] = ["", [], 0, ""];
+
+  /** Enter was pressed before the results had arrived. */
+  let isEnterDue = false;
 
   const choices = () => [
     ...pages
@@ -29,8 +33,14 @@ export function search(pages) {
     if (asked !== text) return;
     found = answer.items.map(({ object, by }) => {
       const [kind, title] = object.split(/\/(.*)/s);
-      return { path: object, kind, title, by: by !== title && by };
+      return {
+        path: object,
+        kind,
+        title: kind === "record" ? title.split("/")[1] : title,
+        by: by !== title && shortened(by, 40),
+      };
     });
+    if (isEnterDue && found.length) return open(found[0]);
     note =
       answer.problem?.message ??
       (answer.more ? "More results available. Keep typing to narrow the search." : choices().length ? "" : "No results.");
@@ -50,6 +60,7 @@ export function search(pages) {
 
   function onkeydown(event) {
     const [all, step] = [choices(), { ArrowDown: 1, ArrowUp: -1 }[event.key]];
+    isEnterDue = event.key === "Enter" && !all.length;
     if (!all.length || !(step || event.key === "Enter")) return;
     event.preventDefault();
     if (!step) return open(all[chosen]);
@@ -69,7 +80,7 @@ export function search(pages) {
       );
     const input = {
       role: "combobox",
-      placeholder: "Search by name, address or key prefix",
+      placeholder: "Search names, addresses, DNS records, files and settings",
       spellcheck: "false",
       "aria-label": "Search",
       "aria-controls": "choices",

@@ -1,3 +1,4 @@
+// @ts-nocheck
 // The bar of time: the whole journal from left to right, and the moment that every page shows.
 
 import { readPresent } from "../core/api.js";

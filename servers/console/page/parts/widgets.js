@@ -1,8 +1,9 @@
+// @ts-nocheck
 // What pages are made of.
 
 import { h } from "../core/dom.js";
-import { go, here, place, to } from "../core/place.js";
-import { moment, number } from "../core/words.js";
+import { go, here, past, place, to } from "../core/place.js";
+import { moment, number, relative } from "../core/words.js";
 
 /** The rows of a table that are in the document at a time. */
 export const ROWS = 50;
@@ -20,7 +21,9 @@ export const quiet = (...children) => h("span.quiet", ...children);
 /** The link to an object of the API. */
 export const link = (kind, id, text = id) => h("a.name", { href: to(`${kind}/${id}`) }, text);
 
-export const when = (time) => time && h("time", { datetime: time, title: new Date(time).toString() }, moment(time));
+/** A time relative to now. A page that shows the past has exact times, because "ago" would be ambiguous there. */
+export const when = (time, isExact = past()) =>
+  time && h("time", { datetime: time, title: new Date(time).toString() }, isExact ? moment(time) : relative(time));
 
 /** A state, with a mark that says by colour and by shape whether it is `well`, `idle`, `fair` or `bad`. */
 export const state = (text, tone) => h(`span.state.${tone}`, text);
@@ -60,12 +63,18 @@ export function facts(pairs) {
 
 /**
  * `cells` has a function for each column, by its title. A title that ends with `#` is that of numbers, with `?` of what a phone
- * leaves out; `actions` has buttons. A column with nothing in it is left out.
+ * leaves out; `actions` has buttons, and `select` checkboxes. A column with nothing in it is left out. `header(title)` returns
+ * the attributes and content of a column's header.
  */
-export function table(items, cells, nothing = "None.") {
+export function table(items, cells, nothing = "None.", header) {
   if (!items.length) return empty(nothing);
   const kinds = (title) => ({
-    class: [title.includes("#") && "number", title.includes("?") && "extra", title === "actions" && "buttons"]
+    class: [
+      title.includes("#") && "number",
+      title.includes("?") && "extra",
+      title === "actions" && "buttons",
+      title === "select" && "select",
+    ]
       .filter(Boolean)
       .join(" "),
   });
@@ -73,9 +82,12 @@ export function table(items, cells, nothing = "None.") {
   const shown = Object.entries(cells)
     .map(([title, cell]) => [title, cell ? items.map((item) => cell(item)) : []])
     .filter(([, values]) => !values.every(isBlank));
-  const head = shown.map(([title]) =>
-    h("th", kinds(title), title === "actions" ? h("span.unseen", title) : title.replace(/[#?]+$/, "")),
-  );
+  const head = shown.map(([title]) => {
+    if (["actions", "select"].includes(title)) return h("th", kinds(title), h("span.unseen", title));
+    const text = title.replace(/[#?]+$/, "");
+    const [attributes, content] = header ? header(text) : [{}, text];
+    return h("th", { ...kinds(title), ...attributes }, content);
+  });
   const rows = items.map((_, row) =>
     h(
       "tr",

@@ -1,0 +1,76 @@
+// The addresses of an app, its routes, and their certificates.
+
+import { h } from "../../core/dom.js";
+import { list } from "../../core/endpoints.js";
+import { mayRead } from "../../core/session.js";
+import { copyable } from "../../parts/copy.js";
+import { ask } from "../../parts/dialog.js";
+import { sortable } from "../../parts/list.js";
+import { button, empty, link, name, quiet, rowButton, section } from "../../parts/widgets.js";
+import { certificateState } from "../certificates.js";
+import { reviewChange } from "./rollouts.js";
+
+/** @import { Tab } from "./index.js" */
+/** @typedef {Schemas["Route"]} AppRoute */
+
+/** @param {AppRoute} route */
+const routeText = ({ host, path = "/" }) => host + path.replace(/\/$/, "");
+
+/** @type {Tab} */
+export async function domainsTab({ app, urls, may }) {
+  const certificates = mayRead("cluster") ? await list("/v1/certificates") : null;
+  const canChange = may && !app.parent;
+  /** @param {AppRoute} route */
+  function certificate({ host }) {
+    const names = [host, host.replace(/^[^.]+/, "*")];
+    const found = certificates?.find((one) => one.name === host || one.hosts?.some((covered) => names.includes(covered)));
+    if (found) return [link("certificate", found.name), " ", certificateState(found)];
+    return certificates && quiet(urls.some((url) => url.startsWith(`https://${host}`)) ? "issued by the cluster CA" : "none");
+  }
+  /** @type {Record<string, Column<AppRoute>>} */
+  const cells = {
+    Domain: (route) => name(routeText(route)),
+    Certificate: certificate,
+    actions: canChange && ((route) => rowButton("Remove", routeText(route), () => remove(app.name, route))),
+  };
+  const addresses = urls.map((url) => h("p", copyable(url, h("a", { href: url, target: "_blank", rel: "noreferrer" }, url))));
+  return () => [
+    section(
+      "Domains",
+      sortable("row", app.spec.routes ?? [], cells, "No custom domains."),
+      canChange && button("Add domain", () => add(app.name)),
+    ),
+    section("Addresses", addresses.length ? addresses : empty("The app has no address until it is serving.")),
+  ];
+}
+
+/** @param {string} app */
+function add(app) {
+  ask({
+    title: `Add a domain to ${app}`,
+    about: "The domain's DNS records must point to the ingress.",
+    fields: {
+      host: { label: "Domain", hint: "For example, `shop.example.org`" },
+      path: { label: "Path prefix", optional: true, hint: "For example, `/api`. Default: all paths" },
+    },
+    verb: "Add domain",
+    done: ({ host }) => `Added ${host}`,
+    review: ({ host, path }) =>
+      reviewChange(app, ({ routes = [] }) => ({ routes: [...routes, { host: host.toLowerCase(), path: path || "/" }] })),
+  });
+}
+
+/**
+ * @param {string} app
+ * @param {AppRoute} removed
+ */
+function remove(app, removed) {
+  const text = routeText(removed);
+  ask({
+    title: `Remove ${text}`,
+    verb: "Remove",
+    danger: true,
+    done: `Removed ${text}`,
+    review: () => reviewChange(app, ({ routes = [] }) => ({ routes: routes.filter((route) => routeText(route) !== text) })),
+  });
+}

@@ -1,0 +1,100 @@
+//! From an alarm to its fix by clicks alone, and the pages around alarms.
+
+use super::browser::ENTER;
+use super::{console_of, post};
+use crate::running::{json, told};
+use crate::support::{Cluster, free_ports};
+use serde_json::json;
+
+#[test]
+fn an_alarm_leads_to_its_fix() {
+    let cluster = Cluster::start_with_keys(1);
+    let browser = console_of(&cluster.nodes[0]);
+    browser.press("New zone");
+    browser.fill("Zone", "example.org");
+    browser.fill("Name server", "ns.example.net");
+    browser.press("Review");
+    browser.confirm("Create");
+    browser.shows("Zone example.org created");
+    told(&cluster, "dns record set example.org www A 192.0.2.10");
+    told(&cluster, "settings set alarms.delay_s=0 alarms.group_s=0");
+    let machine = |serial| json!({"serial": serial, "rack": 1, "role": "worker"});
+    post(
+        &cluster,
+        "machines",
+        &json!({"machines": (["S9", "S10", "S2"].map(machine))}),
+    );
+    for serial in ["S9", "S10"] {
+        for state in ["healthy", "unhealthy"] {
+            post(
+                &cluster,
+                &format!("machines/{serial}/state"),
+                &json!({"state": state, "reason": "fan"}),
+            );
+        }
+    }
+
+    browser.press("Overview");
+    browser.shows("2 warnings");
+    browser.until(
+        "the alarms have an age",
+        "return document.querySelectorAll('.alarms time').length === 2",
+    );
+    browser.until("the tab counts them", "return document.title.startsWith('(2) ')");
+    browser.press("Mark healthy: S9");
+    browser.confirm("Set state");
+    browser.shows("S9 is healthy");
+    assert_eq!(browser.run("return location.hash", &[]), "#/machine/S9");
+
+    browser.press("Alarms");
+    browser.shows("1 warning");
+    browser.press("Silence machine/S10");
+    browser.confirm("Silence");
+    browser.shows("1 silenced");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.press("End silence of machine/S10");
+    browser.confirm("End silence");
+    browser.press("machine S10 is unhealthy (fan)");
+    browser.shows("No boot template matches");
+
+    // A channel that cannot deliver is an alarm too.
+    let [closed] = free_ports();
+    browser.press("Notifications");
+    browser.press("Slack");
+    browser.fill("Name", "chat");
+    browser.fill("Webhook URL", &format!("http://{closed}/hunter2"));
+    browser.confirm("Save");
+    assert_eq!(
+        json(&cluster, "channel list")["items"][0]["spec"]["secret"],
+        "channel-chat"
+    );
+    browser.assert_clean();
+    browser.press("Send a test: chat");
+    browser.press("Send");
+    browser.shows("the test of channel chat failed");
+    assert!(!browser.text().contains("hunter2"));
+    browser.confirm("Cancel");
+    browser.errors();
+
+    browser.press("Machines");
+    let serials = "return [...document.querySelectorAll('td .name')].map((a) => a.innerText).join()";
+    browser.until("trouble comes first", &format!("{serials} === 'S10,S2,S9'"));
+    browser.press("Serial");
+    browser.until("numbers sort as numbers", &format!("{serials} === 'S2,S9,S10'"));
+    browser.press("Serial");
+    browser.until("the order is reversed", &format!("{serials} === 'S10,S9,S2'"));
+
+    for (text, page) in [
+        ("192.0.2.10", "zone/example.org?q=www.example.org"),
+        ("dhcp.lease", "settings?q=dhcp.lease_s"),
+    ] {
+        browser.keys(&format!("/{text}{ENTER}"));
+        browser.until(text, &format!("return location.hash === '#/{page}'"));
+        browser.shows(text);
+    }
+    let manual = browser.run("return document.querySelector('.help').href", &[]);
+    browser.open(manual.as_str().unwrap());
+    browser.shows("Override a site setting");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.assert_clean();
+}

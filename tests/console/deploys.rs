@@ -1,0 +1,139 @@
+//! From a failed push to a rollback by clicks alone, and the other tabs of an app.
+
+use super::browser::Browser;
+use super::console_of;
+use crate::pushes::{Clone, page};
+use crate::running::{Source, declare, json};
+use crate::support::{Cluster, eventually};
+use serde_json::json;
+
+const HOST: &str = "shop.apps.onward.internal";
+
+fn answers(cluster: &Cluster, host: &str, text: &str) {
+    eventually(&format!("{host} answers `{text}`"), || {
+        page(cluster, host) == text
+    });
+}
+
+#[test]
+fn a_failed_push_leads_to_a_rollback() {
+    let (cluster, clone) = (Cluster::start(1), Clone::new());
+    let push = format!("push {}/git/shop.git main", cluster.nodes[0].http);
+    clone.git(&push);
+    clone.commit("two");
+    clone.git(&push);
+    clone.write(
+        "onward.yaml",
+        "kind: app\nname: shop\nspec:\n  build: echo compiler missing; exit 1\n",
+    );
+    clone.commit("Break<b>it");
+    clone.try_git(&push);
+
+    let browser = console_of(&cluster.nodes[0]);
+    browser.press("the last deploy of app shop failed, and the previous release is still serving");
+    browser.press("Deploys");
+    browser.shows("Break<b>it by test");
+    browser.press("Deploy 3");
+    browser.until(
+        "the build log is shown",
+        "return document.querySelector('.log pre')?.innerText.includes('compiler missing')",
+    );
+    browser.fill("Search this log", "no such line");
+    browser.shows("lines match");
+    browser.run("URL.createObjectURL = (blob) => ((window.saved = blob), '#'); HTMLAnchorElement.prototype.click = () => {}", &[]);
+    browser.press("Download");
+    browser.until(
+        "the log is saved",
+        "return window.saved?.text().then((text) => text.includes('compiler missing'))",
+    );
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.run("delete HTMLAnchorElement.prototype.click", &[]);
+
+    browser.press("Overview");
+    browser.press("Roll back: shop");
+    browser.shows("Release 2 keeps serving");
+    browser.confirm("Roll back");
+    browser.shows("Rollback of shop started");
+    browser.press("Alarms");
+    browser.shows("No alarms");
+
+    browser.go("app/shop?tab=deploys");
+    browser.press("Roll back to release 1");
+    browser.shows("Release 1 replaces release 2");
+    browser.until(
+        "both commits are named",
+        "return /Serving now\\s+\\w+ two by test\\s+After the rollback\\s+\\w+ one by test/.test(document.querySelector('dialog').innerText)",
+    );
+    browser.confirm("Roll back");
+    answers(&cluster, HOST, "one -");
+    browser.assert_clean();
+}
+
+#[test]
+fn variables_domains_and_charts() {
+    let cluster = Cluster::start(1);
+    declare(&cluster, "shop", &["run: echo started; exec python3 app.py"]);
+    Source::new().deploy(&cluster, "shop");
+    let browser = console_of(&cluster.nodes[0]);
+    variables(&cluster, &browser);
+
+    browser.press("Logs");
+    browser.until(
+        "lines have times",
+        r"return /^\d\d:\d\d:\d\d +web\.\d+ +started$/m.test(document.querySelector('.log pre')?.innerText)",
+    );
+    browser.press("Domains");
+    browser.press("Add domain");
+    browser.fill("Domain", "Other.test");
+    browser.press("Review");
+    browser.confirm("Add domain");
+    answers(&cluster, "other.test", "one -");
+
+    // The charts come from the server, which stores them.
+    let requests = "Number(document.querySelector('.chart.requests strong')?.innerText)";
+    browser.go("app/shop");
+    browser.until("requests are counted", &format!("return {requests} > 0"));
+    let counted = browser.run(&format!("return {requests}"), &[]);
+    browser.assert_clean();
+    cluster.kill(1);
+    let _server = cluster.revive(1);
+    browser.open(&format!("{}/ui/?again#/app/shop", cluster.nodes[0].http));
+    browser.until(
+        "the count has survived",
+        &format!("return {requests} >= {counted}"),
+    );
+    browser.until(
+        "memory is charted",
+        "return document.querySelector('.memory_bytes path').getAttribute('d') > ''",
+    );
+}
+
+fn variables(cluster: &Cluster, browser: &Browser) {
+    let stored = || json(cluster, "app get shop")["spec"]["env"].clone();
+    browser.go("app/shop?tab=variables");
+    browser.press("Paste .env");
+    browser.fill("Variables", "A=1\nB\n");
+    browser.press("Review");
+    browser.shows("line 2: expected NAME=VALUE");
+    browser.errors();
+    browser.fill(
+        "Variables",
+        "# mine\nexport A=1\nPORT=3000\nODD=' a\"\\n ${A} #\nb'\n",
+    );
+    browser.press("Review");
+    browser.shows("skipped PORT");
+    browser.confirm("Apply and roll out");
+    let odd = " a\"\\n ${A} #\nb";
+    assert_eq!(stored(), json!({"A": "1", "ODD": odd}));
+
+    // Values read back as they were written, and a colleague's new variable stays.
+    browser.press("Edit all");
+    browser.run(
+        "const text = document.querySelector('textarea'); text.value = text.value.replace('A=1', 'C=3')",
+        &[],
+    );
+    cluster.ok(&["app", "set", "shop", "D=4", "--no-deploy"]);
+    browser.press("Review");
+    browser.confirm("Apply and roll out");
+    assert_eq!(stored(), json!({"C": "3", "D": "4", "ODD": odd}));
+}
