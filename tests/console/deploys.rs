@@ -66,6 +66,39 @@ fn a_failed_push_leads_to_a_rollback() {
     );
     browser.confirm("Roll back");
     answers(&cluster, HOST, "one -");
+    eventually("the rollback ends", || {
+        json(&cluster, "app get shop")["serving"]["rollout"].is_null()
+    });
+    browser.press("Deploy");
+    browser.press("Review");
+    browser.shows("was rolled back and is skipped");
+    browser.assert_clean();
+}
+
+#[test]
+fn an_add_on_reaches_the_running_app() {
+    let cluster = Cluster::start_with_keys(1);
+    let run = "run: echo port=$REDIS_PORT; exec python3 app.py";
+    declare(&cluster, "shop", &[run]);
+    Source::new().deploy(&cluster, "shop");
+    let browser = console_of(&cluster.nodes[0]);
+    browser.go("app/shop?tab=data");
+    browser.press("Add add-on");
+    browser.fill("Custom type", "postgress");
+    browser.press("Review");
+    browser.press("Add");
+    browser.shows("unknown add-on");
+
+    browser.press("Back");
+    browser.fill("Custom type", "Redis");
+    browser.press("Review");
+    browser.confirm("Add");
+    browser.shows("Added redis");
+    browser.press("Logs");
+    browser.until(
+        "the app has the variable",
+        r"return /port=\d+/.test(document.querySelector('.log pre')?.innerText)",
+    );
     browser.assert_clean();
 }
 
@@ -84,7 +117,7 @@ fn variables_domains_and_charts() {
     );
     browser.press("Domains");
     browser.press("Add domain");
-    browser.fill("Domain", "Other.test");
+    browser.fill("Domain", "https://Other.test/");
     browser.press("Review");
     browser.confirm("Add domain");
     answers(&cluster, "other.test", "one -");

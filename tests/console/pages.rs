@@ -109,6 +109,12 @@ fn names_stay_text_and_no_page_has_a_barrier() {
             );
         }
     }
+    // The API reports that there has been no upgrade with a 404.
+    let errors = browser.errors();
+    assert!(
+        errors.iter().all(|error| error.contains("/v1/cluster/upgrade")),
+        "{errors:?}"
+    );
     browser.keys("/<img");
     browser.until(
         "the key is found",
@@ -132,6 +138,10 @@ fn common_jobs_have_forms() {
     browser.go("machines");
     browser.press("Rack 2: 2 uninitialized");
     browser.press("Select all 2");
+    browser.press("Set state");
+    browser.press("Review");
+    browser.shows("uninitialized → healthy");
+    browser.confirm("Cancel");
     browser.press("Reboot");
     browser.press("Review");
     browser.shows("2 machines B1, B2");
@@ -209,7 +219,8 @@ fn apps_and_nodes_link_to_each_other() {
     browser.shows("Recent deploys");
     browser.press("agent1");
     browser.press("Drain");
+    browser.shows("No other node is ready");
     browser.confirm("Drain");
-    browser.shows("drained");
+    browser.shows("draining");
     browser.assert_clean();
 }

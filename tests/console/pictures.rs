@@ -48,6 +48,7 @@ fn the_readme_shows_what_the_console_shows() {
         "their switch is down",
     );
     cluster.ok(&["app", "set", "hello", "GREETING=moon"]);
+    cluster.ok(&["deploy", "hello"]);
 
     let browser = console_of(&cluster.nodes[0]);
     for (name, page, colours, expected) in [

@@ -10,7 +10,8 @@ const ATTEMPTS = 8;
 /** A no of the API, or with the status 0 the lack of an answer. */
 export class Problem extends Error {
   constructor({ status, code, detail }) {
-    super(detail);
+    // The position in a request means nothing to someone who filled in a form.
+    super(detail?.replace(/^command \d+ of the batch: /, "").replace(/(field `)objects\[0\]\./, "$1"));
     Object.assign(this, { status, code });
   }
 }

@@ -1,7 +1,7 @@
 // @ts-nocheck
 // All apps, those that need somebody first.
 
-import { path, readAll, write } from "../core/api.js";
+import { address, path, readAll, write } from "../core/api.js";
 import { go, to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
 import { number, shortened } from "../core/words.js";
@@ -9,7 +9,7 @@ import { reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
 import { sortable } from "../parts/list.js";
-import { button, filter, heading, link, state, when } from "../parts/widgets.js";
+import { button, filter, heading, link, prose, state, when } from "../parts/widgets.js";
 
 const RANKS = ["bad", "fair", "well", "idle"];
 const GROUPS = { bad: "failing", fair: "updating", well: "serving", idle: "not running" };
@@ -27,6 +27,8 @@ export function condition(app, rollout) {
   const step = state(`rolling out: ${rollout.step}`, "fair");
   return app.serving.release ? [own, " ", step] : step;
 }
+
+export const gitRemote = (app) => address(`../git/${app}`).href;
 
 const routes = ({ spec }) => (spec.routes ?? []).map(({ host, path = "" }) => host + path.replace(/\/$/, ""));
 
@@ -49,18 +51,20 @@ export const apps = {
     const cells = {
       App: (app) => link("app", app.name),
       State: (app) => condition(app, app.rollout),
-      "Reason?": (app) => app.state.reason && shortened(app.state.reason.split(/; its last output|\n/)[0]),
+      "Reason?": (app) => app.state.reason && prose(shortened(app.state.reason.split(/; its last output|\n/)[0])),
       "Release#": (app) => app.serving.release,
       "Routes?": (app) => routes(app).slice(0, 2).join(", "),
       "Modified#?": (app) => when(app.modified_at),
     };
     return [
-      heading("Apps", groups, filter("q", "Filter by name, route or state"), mayWrite("app") && button("New app", create)),
+      heading("Apps", groups, filter("q", "Name, route or state"), mayWrite("app") && button("New app", create)),
       sortable(
         "row",
         found,
         cells,
-        q ? "No apps match the filter." : "No apps yet. Choose New app, or run `onward deploy .` in a directory.",
+        q
+          ? "No apps match the filter."
+          : `No apps yet. Choose New app, run \`onward deploy .\` in a directory, or \`git push ${gitRemote("NAME")} main\`.`,
       ),
     ];
   },
@@ -69,6 +73,7 @@ export const apps = {
 export function create() {
   ask({
     title: "New app",
+    about: `You can also create an app by pushing to it: \`git push ${gitRemote("NAME")} main\`.`,
     fields: {
       name: { label: "Name" },
       kind: { label: "Source", options: { repository: "Git repository", image: "Container image" } },

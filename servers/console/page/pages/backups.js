@@ -85,7 +85,7 @@ export function scheduleBackups(schedule) {
   const directory = {
     label: "Directory",
     value: schedule?.destination,
-    hint: "An absolute path on every server, ideally on shared storage",
+    hint: "An existing directory on every server, ideally on shared storage",
   };
   ask({
     title: "Schedule backups",

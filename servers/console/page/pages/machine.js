@@ -18,7 +18,7 @@ import { absent } from "./timeline.js";
 const APPS_MAX = 40;
 
 /** The states that people choose, by the state that a machine is in. */
-const NEXT = {
+export const NEXT = {
   uninitialized: ["healthy"],
   healthy: ["unhealthy", "unreachable", "updating"],
   unhealthy: ["healthy", "unreachable", "updating"],

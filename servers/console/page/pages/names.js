@@ -75,7 +75,7 @@ export const names = {
 
 const recordCells = {
   Name: (set) => name(set.name),
-  Type: (set) => set.type,
+  Type: (set) => h("span.word", set.type),
   "TTL#?": (set) => set.ttl,
   Data: (set) => h("code.lines", shortened(set.data.join("\n"), 400)),
 };
@@ -182,7 +182,14 @@ export const zone = {
         [
           section(
             "Records",
-            [table(records.items, { ...recordCells, actions: may && change }), pager(records.next)],
+            [
+              table(records.items, {
+                ...recordCells,
+                Name: (set) => name(set.name.slice(0, -zone.name.length - 2) || "@"),
+                actions: may && change,
+              }),
+              pager(records.next),
+            ],
             filter("q", "Filter by name or data"),
           ),
           why(`zone/${zone.name}`, story),

@@ -187,7 +187,7 @@ function edit(network) {
         cidr,
         gateway: gateway || undefined,
         vlan,
-        pools: listed(pools),
+        pools: listed(pools.replace(/\s*-\s*/g, "-")),
       };
       return reviewManifest([declared], { readAt: current?.revision });
     },

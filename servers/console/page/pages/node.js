@@ -1,18 +1,18 @@
 // One server or agent.
 
 import { h } from "../core/dom.js";
-import { change, get } from "../core/endpoints.js";
+import { change, get, list } from "../core/endpoints.js";
 import { page } from "../core/page.js";
 import { go, to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
-import { actor, linesOf, size } from "../core/words.js";
+import { actor, linesOf, number, shortened, size } from "../core/words.js";
 import { alarmList, alarmsOf } from "../parts/alarms.js";
 import { copyable } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { sortable } from "../parts/list.js";
 import { cores, mebibytes, usage } from "../parts/meter.js";
-import { button, columns, facts, heading, link, name, quiet, section, when } from "../parts/widgets.js";
-import { mayReadNodes, memberState, nodeName, nodeState } from "./nodes.js";
+import { button, columns, facts, heading, link, name, notice, prose, quiet, section, when } from "../parts/widgets.js";
+import { mayReadNodes, memberState, nodeName, nodeState, readHosts } from "./nodes.js";
 
 /** @typedef {Schemas["Node"]} AppNode */
 
@@ -126,7 +126,10 @@ function actions(node) {
       : action("Drain", {
           about: "Moves the node's apps to other nodes, and places no new ones on it.",
           done: `Draining ${title}`,
-          apply: () => change("put", "/v1/nodes/{node}/drain", params),
+          review: async () => ({
+            view: await drainWarnings(node),
+            apply: () => change("put", "/v1/nodes/{node}/drain", params),
+          }),
         }),
     action("Edit labels", {
       fields: {
@@ -154,6 +157,21 @@ function actions(node) {
       },
     }),
     node.agent && button("Remove", () => remove(node)),
+  ];
+}
+
+/** @param {AppNode} node */
+async function drainWarnings({ node: id, apps: names }) {
+  const [hosts, apps] = await Promise.all([readHosts(), list("/v1/apps")]);
+  const hasTarget = hosts.some(
+    ({ node, agent, drained_since }) => node !== id && !drained_since && (!agent || agent.state === "ready"),
+  );
+  const pinned = apps.filter(({ data }) => data?.node === id).map(({ name }) => name);
+  return [
+    h("p", `Apps on this node: ${number(names.length)}`),
+    names.length > 0 && !hasTarget && notice("fair", "No other node is ready, so the apps stay here until one is."),
+    pinned.length > 0 &&
+      notice("fair", prose(`Apps with data stay here until you run \`onward app move\`: ${shortened(pinned.join(", "))}`)),
   ];
 }
 

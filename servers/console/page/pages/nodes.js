@@ -44,9 +44,9 @@ export function memberState(member, { leader, healthy }) {
  * @param {AppNode} node
  * @returns {Tree}
  */
-export function nodeState({ agent, drained_since }) {
+export function nodeState({ agent, drained_since, apps }) {
   const own = agent?.state ?? "ready";
-  if (drained_since) return state(own === "lost" ? "drained, lost" : "drained", "fair");
+  if (drained_since) return state(own === "lost" ? "drained, lost" : apps.length ? "draining" : "drained", "fair");
   return state(own, own === "ready" ? "well" : own === "joined" ? "fair" : "bad");
 }
 
@@ -72,6 +72,13 @@ export const serverList = (servers) =>
     "Disk free#": numeric((member) => member.disk?.free_bytes, size),
   });
 
+/** The nodes that run apps. */
+export async function readHosts() {
+  const [{ nodes }, site] = await Promise.all([get("/v1/nodes"), mayRead("settings") ? get("/v1/settings") : null]);
+  const isAgentsOnly = site?.settings.some(({ name, value }) => name === "apps.run_on_servers" && value === false);
+  return nodes.filter((node) => node.agent || node.apps.length > 0 || !isAgentsOnly);
+}
+
 export const nodes = page({
   section: "nodes",
   manual: "guides/agents.md",
@@ -80,13 +87,13 @@ export const nodes = page({
   everyMs: 5000,
 
   async load() {
-    const [{ servers }, all, apps, alarms] = await Promise.all([
+    const [{ servers }, hosts, apps, alarms] = await Promise.all([
       get("/v1/summary"),
-      mayReadNodes() ? get("/v1/nodes") : null,
+      mayReadNodes() ? readHosts() : [],
       mayRead("app") ? list("/v1/apps") : null,
       alarmsOf("members"),
     ]);
-    return { servers, all: troubleFirst(all?.nodes ?? []), pending: apps?.filter((app) => app.pending) ?? [], alarms };
+    return { servers, all: troubleFirst(hosts), pending: apps?.filter((app) => app.pending) ?? [], alarms };
   },
 
   view({ servers, all, pending, alarms }, { query: { q = "" } }) {
@@ -103,7 +110,10 @@ export const nodes = page({
     /** @type {Record<string, Column<AppNode>>} */
     const cells = {
       Node: nodeLink,
-      State: nodeState,
+      State(node) {
+        const member = !node.drained_since && servers?.members.find(({ id }) => id === node.node);
+        return member && servers ? memberState(member, servers) : nodeState(node);
+      },
       "Machine?": ({ agent }) => agent?.machine && link("machine", agent.machine),
       "Roles?": ({ agent }) => [agent?.builder && "builder", agent?.ingress && "ingress"].filter(Boolean).join(", "),
       "Apps#": numeric((node) => node.apps.length, number),
@@ -123,8 +133,7 @@ export const nodes = page({
       heading(
         "Nodes",
         [
-          servers && count(servers.members.length, "server"),
-          ", ",
+          servers && `${count(servers.members.length, "server")}, `,
           count(agents.length, "agent"),
           lost.length > 0 && state(`${number(lost.length)} lost`, "bad"),
         ],
@@ -140,7 +149,7 @@ export const nodes = page({
       section(
         "Capacity",
         sortable("row", found, cells, q ? "No nodes match the filter." : "No nodes run apps."),
-        filter("q", "Filter by name, app or label"),
+        filter("q", "Name, app or label"),
       ),
     ];
   },

@@ -33,10 +33,13 @@ export const standby = page({
     /** @type {Record<string, Column<Schemas["SiteServer"]>>} */
     const cells = {
       Server: (one) => `server ${one.node}`,
-      Site: (one) => (one.standby ? "standby" : "active"),
+      Site: (one) => h("span.word", one.standby ? "standby" : "active"),
       State: replication,
       "Address?": (one) => one.http_url,
-      "Revisions behind#": numeric(({ progress }) => progress && newest - progress.revision, number),
+      "Lag#": numeric(
+        ({ progress }) => progress && newest - progress.revision,
+        (lag) => `${number(lag)} rev.`,
+      ),
       "Missing files#?": numeric(({ progress }) => progress?.missing_files, number),
       "Last change#?": ({ progress }) => when(progress?.at),
     };

@@ -42,7 +42,10 @@ export function ask({ title, about, fields = {}, verb, step = "Review", danger, 
     }
     isBusy = false;
     draw();
-    if (reviewed || result) dialog.querySelector("[name=challenge], .buttons :last-child").focus();
+    if (trouble && !dialog.open) toast(trouble);
+    // After a rejected review, the first button leads back to the form.
+    const next = reviewed && !reviewed.apply && !result ? "first" : "last";
+    if (reviewed || result) dialog.querySelector(`[name=challenge], .buttons :${next}-child`).focus();
   }
 
   const challenge = () => !result && (review ? reviewed?.confirm : confirm);

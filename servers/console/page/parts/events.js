@@ -55,6 +55,16 @@ const pairs = (map) =>
 const sets = (records, zone) =>
   records.map(({ name, type }) => `${name.replace(/\.$/, "").slice(0, -zone.length - 1) || "@"} ${type}`).join(", ");
 
+const BACKUP_STEPS = {
+  asked: "backup requested",
+  made: "backup created",
+  restoring: "restore started",
+  loaded: "backup loaded",
+  resumed: "restore finished",
+  failed: "backup or restore failed",
+  forgotten: "backup deleted",
+};
+
 /** By area, or by area and event. */
 const SENTENCES = {
   "machines.registered": (e) => `registered in rack ${e.rack} as ${e.role}`,
@@ -73,6 +83,8 @@ const SENTENCES = {
   "apps.set": () => "configuration saved",
   "apps.node_offer_reported": (e) => `node ${e.node} reported its capabilities`,
   "apps.agent": (e) => `agent ${e.node} ${e.step.replace("_", " ")}${because(e.detail)}`,
+  "apps.addon": (e) => `add-on ${e.addon}: ${e.step}${because(e.reason)}`,
+  "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `backup ${e.step}`}${because(e.reason)}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,
   "apps.node_pool": (e) => `node pool ${e.pool}: ${words(e.step)}${because(e.detail)}`,
   "address_plan.plan_set": () => "address plan set",
@@ -99,6 +111,8 @@ const SENTENCES = {
   "access.token_revoked": () => "revoked",
   "access.assigned": (e) => `${e.object} assigned to team ${e.team}`,
   "access.shared": (e) => `${e.shared ? "shared" : "no longer shared"} with team ${e.team}`,
+  "access.team_set": () => "saved",
+  "access.team_deleted": () => "deleted",
   "access.required": () => "access control enabled",
   "system.feature_level_raised": (e) => `feature level raised to ${e.level}`,
   "alarms.raised": (e) => `${e.severity} alarm: ${problem(e.text)}`,

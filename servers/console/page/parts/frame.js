@@ -30,7 +30,7 @@ const MENU = {
   Data: [
     ["objects", "Objects", "storage", "file"],
     ["keys", "Keys", "kv"],
-    ["backups", "Backups", "cluster"],
+    ["backups", "Backups", "backup"],
   ],
   Administration: [
     ["teams", "Teams", "team"],
@@ -47,18 +47,15 @@ const sections = () => visible(Object.values(MENU).flat());
 
 /** On a narrow screen, the menu is behind a button. */
 let isMenuOpen = false;
+addEventListener("hashchange", () => (isMenuOpen = false));
 
-function menu(section, redraw) {
+function menu(section) {
   const item = ([path, title]) => {
     const count = path === "alarms" && badge.count > 0 && { "data-count": number(badge.count), class: badge.isCritical && "bad" };
     return h("a", { href: to(path), "aria-current": path === section && "page", ...count }, title);
   };
   const group = ([title, pages]) => visible(pages).length > 0 && [title && h("p", title), visible(pages).map(item)];
-  const onclick = () => {
-    isMenuOpen = false;
-    redraw();
-  };
-  return h("nav.menu", { "aria-label": "Pages", class: isMenuOpen && "open", onclick }, Object.entries(MENU).map(group));
+  return h("nav.menu", { "aria-label": "Pages", class: isMenuOpen && "open" }, Object.entries(MENU).map(group));
 }
 
 addEventListener("keydown", (event) => {
@@ -108,7 +105,7 @@ export function frame({ section, manual, content, isLoading, others, redraw }) {
           ),
       ),
     ),
-    menu(section, redraw),
+    menu(section),
     h("main", { "aria-busy": String(isLoading) }, content),
   ];
 }

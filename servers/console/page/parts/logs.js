@@ -67,7 +67,7 @@ async function follow(source, count, screen, signal) {
       for await (const part of document.hidden ? [] : parts(source, query, round.signal)) {
         for (const [text, prefix] of chunks(part, (time) => CLOCK.format(new Date(time)))) screen.write(text, prefix);
         const event = part.ended ?? part.problem;
-        if (event) note(`${replicaOf(part)} ${event}`.trim());
+        if (event) note(`${replicaOf(part) || (source.build ? "build" : "log")}: ${event}`);
         cursor = part.cursor ?? cursor;
         if (part.end && isStreaming) return;
       }
@@ -82,7 +82,7 @@ async function follow(source, count, screen, signal) {
 }
 
 /**
- * Saves everything that the nodes have retained, not only the lines on the screen.
+ * Saves all that the nodes have retained of this log, not only the lines on the screen.
  * @param {Source} source
  */
 async function save(source) {

@@ -4,6 +4,7 @@ import { h } from "../core/dom.js";
 import { change, list } from "../core/endpoints.js";
 import { requestRedraw } from "../core/page.js";
 import { count, number } from "../core/words.js";
+import { NEXT } from "../pages/machine.js";
 import { ask } from "./dialog.js";
 import { button, name, notice, quiet } from "./widgets.js";
 
@@ -58,14 +59,19 @@ export function selectionBar(machines) {
  * @param {string[]} serials
  * @param {boolean} isDestructive
  * @param {(machines: { serial: string, state: string, modified: number }[]) => Promise<unknown>} act
+ * @param {string} [next] The state that they enter.
  * @returns {Promise<Review>}
  */
-async function review(serials, isDestructive, act) {
+async function review(serials, isDestructive, act, next) {
   const wanted = new Set(serials);
   const all = await list("/v1/machines", { show: "serial,state,modified" });
   const machines = all.filter(({ serial, state }) => wanted.has(serial) && !state.startsWith("retir"));
   const names = machines.slice(0, NAMED_MAX).map(({ serial }, index) => [index > 0 && ", ", name(serial)]);
   const skipped = serials.length - machines.length;
+  const allowed = /** @type {Record<string, string[]>} */ (NEXT);
+  const stuck = next && machines.find(({ state }) => state !== next && !allowed[state]?.includes(next));
+  if (stuck) throw new Error(`${stuck.serial} is ${stuck.state}, and can become only ${allowed[stuck.state]?.join(", ")}.`);
+  const states = [...new Set(machines.map(({ state }) => state))];
   async function apply() {
     await act(machines);
     select(serials, false);
@@ -73,6 +79,7 @@ async function review(serials, isDestructive, act) {
   return {
     view: [
       h("p", h("strong", count(machines.length, "machine")), " ", quiet(names, machines.length > NAMED_MAX && ", …")),
+      next && h("p", `${states.join(", ")} → ${next}`),
       skipped > 0 && notice("fair", `Skipped because they are retiring, retired or deleted: ${number(skipped)}`),
     ],
     apply: machines.length > 0 && apply,
@@ -112,12 +119,17 @@ function setState(serials) {
     verb: "Set state",
     done: ({ state }) => `The machines are ${state}`,
     review: ({ state, reason }) =>
-      review(serials, state !== "healthy", async (machines) => {
-        const commands = machines
-          .filter((machine) => machine.state !== state)
-          .map(({ serial, modified }) => ({ machine_set_state: { serial, state, reason, expect_revision: modified } }));
-        if (commands.length) await change("post", "/v1/batch", {}, { commands });
-      }),
+      review(
+        serials,
+        state !== "healthy",
+        async (machines) => {
+          const commands = machines
+            .filter((machine) => machine.state !== state)
+            .map(({ serial, modified }) => ({ machine_set_state: { serial, state, reason, expect_revision: modified } }));
+          if (commands.length) await change("post", "/v1/batch", {}, { commands });
+        },
+        state,
+      ),
   });
 }
 
@@ -125,7 +137,8 @@ function setState(serials) {
 function retire(serials) {
   ask({
     title: "Retire machines",
-    about: "Takes the machines out of service and powers them off.",
+    about:
+      "Takes the machines out of service, and powers off those with a BMC. They stay `retiring` until you set them to `retired`.",
     fields: { reason: { label: "Reason" } },
     verb: "Retire",
     danger: true,

@@ -1,31 +1,37 @@
 // An app's add-ons, and the backups of its data and theirs.
 
+import { pause } from "../../core/api.js";
+import { h } from "../../core/dom.js";
 import { change, find, get } from "../../core/endpoints.js";
 import { moment, size } from "../../core/words.js";
 import { ask } from "../../parts/dialog.js";
 import { numeric, sortable } from "../../parts/list.js";
 import { button, code, link, notice, prose, rowButton, section, state, when } from "../../parts/widgets.js";
+import { release, reviewDeploy } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
+/** @typedef {{ name: string, title: string, owner: string }} Holder The app that has the data, and the one that uses it. */
+
+const CREATE_MS = 600_000;
 
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
   const { addons } = await get("/v1/addons", { app: app.name });
   // A managed add-on runs as an app of its own, which has the backups.
-  const holders = [{ name: app.name, title: "App data" }];
-  for (const { service_app: name, addon } of addons) if (name) holders.push({ name, title: addon });
+  const holders = [{ name: app.name, title: "app data", owner: app.name }];
+  for (const { service_app: name, addon } of addons) if (name) holders.push({ name, title: addon, owner: app.name });
   const backups = await Promise.all(holders.map(({ name }) => find("/v1/apps/{app}/backups", { app: name })));
   /** @type {Record<string, Column<Schemas["Addon"]>>} */
   const cells = {
     "Add-on": (one) => (one.service_app ? link("app", one.service_app, one.addon) : one.addon),
     State: (one) =>
-      one.failure ? state(one.failure.split("\n")[0], "bad") : state(one.state, one.state === "ready" ? "well" : "fair"),
+      one.failure ? state(prose(one.failure.split("\n")[0]), "bad") : state(one.state, one.state === "ready" ? "well" : "fair"),
     "Server?": (one) => (one.external ? "external" : "managed"),
     "Variables?": (one) => code(one.variables.join(" ")),
     actions: may && ((one) => rowButton("Remove", one.addon, () => removeAddon(one))),
   };
   return () => [
-    section("Add-ons", sortable("row", addons, cells, "No add-ons."), may && button("Add add-on", () => addAddon(app.name))),
+    section("Add-ons", sortable("row", addons, cells, "No add-ons."), may && button("Add add-on", () => addAddon(app, addons))),
     holders.map((holder, index) => {
       const found = backups[index];
       return found && backupList(holder, found, may && (index > 0 || Boolean(app.data)));
@@ -34,7 +40,7 @@ export async function dataTab({ app, may }) {
 }
 
 /**
- * @param {{ name: string, title: string }} holder
+ * @param {Holder} holder
  * @param {Schemas["AppBackups"]} backups
  * @param {boolean} canChange
  */
@@ -44,8 +50,7 @@ function backupList(holder, { backups, backing_up, restoring, failure }, canChan
     Backup: (one) => one.backup,
     Taken: (one) => when(one.made_at),
     "Size#": numeric((one) => one.size, size),
-    actions:
-      canChange && ((one) => rowButton("Restore", `backup ${one.backup} of ${holder.name}`, () => restore(holder.name, one))),
+    actions: canChange && ((one) => rowButton("Restore", `backup ${one.backup} of ${holder.name}`, () => restore(holder, one))),
   };
   return section(
     `Backups: ${holder.title}`,
@@ -67,32 +72,63 @@ export function backUp({ name: app }) {
 }
 
 /**
- * @param {string} app
+ * @param {Holder} holder
  * @param {Schemas["AppBackup"]} backup
  */
-function restore(app, { backup, made_at }) {
+function restore({ name: app, title, owner }, { backup, made_at }) {
+  const down = app === owner ? app : title;
   ask({
-    title: `Restore backup ${backup} of ${app}`,
-    about: `Replaces the data with the backup from ${moment(made_at)}. Later changes are lost, and the app is down meanwhile.`,
+    title: `Restore backup ${backup}: ${title} of ${owner}`,
+    about: `Replaces the data with the backup from ${moment(made_at)}. Later changes are lost, and ${down} is down meanwhile.`,
     verb: "Restore",
     danger: true,
-    confirm: app,
-    done: `Restore of ${app} started`,
+    confirm: owner,
+    done: `Restore of ${title} started`,
     apply: () => change("post", "/v1/apps/{app}/data/restore", { app }, { backup }),
   });
 }
 
-/** @param {string} app */
-function addAddon(app) {
+/**
+ * Creates an add-on and waits until it is ready. One that never got a database is removed again.
+ * @param {{ app: string, addon: string }} params
+ */
+async function create(params) {
+  await change("put", "/v1/apps/{app}/addons/{addon}", params);
+  for (const start = Date.now(); Date.now() - start < CREATE_MS; await pause(500)) {
+    const { addons } = await get("/v1/addons", { app: params.app });
+    const { state, failure, database } = addons.find(({ addon }) => addon === params.addon) ?? {};
+    if (failure && !database) await change("delete", "/v1/apps/{app}/addons/{addon}", { ...params, confirm: params.app });
+    if (failure || !state) throw new Error(`Cannot add ${params.addon}: ${failure ?? "it was removed meanwhile"}`);
+    if (state === "ready") return;
+  }
+  throw new Error(`${params.addon} is not ready yet. Once it is, restart the app so that it gets the variables.`);
+}
+
+/**
+ * @param {Schemas["App"]} app
+ * @param {Schemas["Addon"][]} existing
+ */
+function addAddon({ name: app, running, serving }, existing) {
+  /** @param {Values} values */
+  const typeOf = ({ standard, custom }) => custom.toLowerCase() || standard;
   ask({
     title: `Add an add-on to ${app}`,
-    about: "The app gets the connection details as environment variables.",
+    about: "The app gets the connection details as environment variables. Creating the add-on can take a few minutes.",
     fields: {
-      addon: { label: "Type", value: "postgres", hint: "`postgres`, `mariadb`, `mongodb`, `redis`, or one of the site's own" },
+      standard: { label: "Type", options: ["postgres", "mariadb", "mongodb", "redis", "mail"] },
+      custom: { label: "Custom type", optional: true, hint: "The name of one of the site's add-on hooks. Overrides the type" },
     },
     verb: "Add",
-    done: ({ addon }) => `Creating ${addon}`,
-    apply: ({ addon }) => change("put", "/v1/apps/{app}/addons/{addon}", { app, addon }),
+    done: (values) => `Added ${typeOf(values)}`,
+    async review(values) {
+      const params = { app, addon: typeOf(values) };
+      if (existing.some((one) => one.addon === params.addon && !one.failure)) throw new Error(`${app} already has this add-on.`);
+      if (!running || !serving.release) {
+        return { view: h("p", `Creates ${params.addon}. The next deploy sets its variables.`), apply: () => create(params) };
+      }
+      const { view, apply } = await reviewDeploy(app, () => create(params).then(() => release(app)));
+      return { view: [h("p", `Creates ${params.addon}, and rolls out ${app} when it is ready.`), view], apply };
+    },
   });
 }
 

@@ -49,7 +49,7 @@ export function deployList({ app, may }, deploys) {
     const isTarget = app.running && step === "done" && release && app.state?.rollback_targets?.includes(release);
     return isTarget && rowButton("Roll back", `to release ${release}`, () => rollBack(app, release));
   }
-  return sortable(
+  const list = sortable(
     "row",
     deploys,
     {
@@ -71,6 +71,7 @@ export function deployList({ app, may }, deploys) {
     },
     "No deploys yet.",
   );
+  return h("div.deploys", list);
 }
 
 /**
@@ -86,7 +87,8 @@ export function progress({ may }, rollout, deploy) {
   const steps = ended ? [...STEPS.filter((one) => passed.has(one) && one !== step), step] : STEPS;
   /** @param {string} one */
   function stepItem(one) {
-    const tone = one === step ? (ENDS[one] ?? "fair") : passed.has(one) ? "well" : "idle";
+    const isCause = step === "failed" && one === steps.at(-2);
+    const tone = one === step ? (ENDS[one] ?? "fair") : isCause ? "bad" : passed.has(one) ? "well" : "idle";
     return h("li", { "aria-current": one === step && "step" }, state(one, tone));
   }
   const isRetryDue = retry && (past() || Date.parse(retry) > now());

@@ -24,7 +24,7 @@ export async function domainsTab({ app, urls, may }) {
   function certificate({ host }) {
     const names = [host, host.replace(/^[^.]+/, "*")];
     const found = certificates?.find((one) => one.name === host || one.hosts?.some((covered) => names.includes(covered)));
-    if (found) return [link("certificate", found.name), " ", certificateState(found)];
+    if (found) return [certificateState(found), ": ", link("certificate", found.name)];
     return certificates && quiet(urls.some((url) => url.startsWith(`https://${host}`)) ? "issued by the cluster CA" : "none");
   }
   /** @type {Record<string, Column<AppRoute>>} */
@@ -55,8 +55,12 @@ function add(app) {
     },
     verb: "Add domain",
     done: ({ host }) => `Added ${host}`,
-    review: ({ host, path }) =>
-      reviewChange(app, ({ routes = [] }) => ({ routes: [...routes, { host: host.toLowerCase(), path: path || "/" }] })),
+    review({ host: typed, path }) {
+      // People paste the URL.
+      const [host, ...segments] = typed.replace(/^https?:\/\//i, "").split("/");
+      const route = { host: host.toLowerCase(), path: path || `/${segments.join("/")}` };
+      return reviewChange(app, ({ routes = [] }) => ({ routes: [...routes, route] }));
+    },
   });
 }
 

@@ -53,14 +53,18 @@ const TABS = {
   history: ["History", historyTab, "guides/history.md"],
 };
 
+/** @param {string} tab */
+const isOffered = (tab) => Object.hasOwn(TABS, tab) && !(past() && ["logs", "shell"].includes(tab));
+
 /** @param {Place} at */
-const tabOf = ({ query: { tab = "" } }) => (Object.hasOwn(TABS, tab) ? tab : "");
+const tabOf = ({ query: { tab = "" } }) => (isOffered(tab) ? tab : "");
 
 export const app = page({
   section: "apps",
   manual: (at) => TABS[tabOf(at)][2],
   title: ({ name }) => name,
-  topic: ({ name }) => ({ object: `app/${name}` }),
+  // The backups of an add-on belong to its service app.
+  topic: (at) => (tabOf(at) === "data" ? { area: "apps" } : { object: `app/${at.name}` }),
   everyMs: 10_000,
 
   async load(at) {
@@ -71,7 +75,7 @@ export const app = page({
       get("/v1/apps/{app}/rollouts", { ...params, limit: 1 }),
       get("/v1/apps/{app}/addresses", params),
     ]);
-    const urls = [...(addresses.https ?? []), ...addresses.urls].filter((url) => /^https?:\/\/[^*]+$/.test(url));
+    const urls = [...new Set([...(addresses.https ?? []), ...addresses.urls])].filter((url) => /^https?:\/\/[^*]+$/.test(url));
     /** @type {Context} */
     const context = { app, rollout: rollouts.items[0], urls, may: mayWrite("app", app.name), at };
     return { context, drawTab: await TABS[tabOf(at)][1](context) };
@@ -82,7 +86,7 @@ export const app = page({
     const { app, rollout, urls, may } = context;
     const visit = urls.slice(0, 1).map((url) => h("a", { href: url, target: "_blank", rel: "noreferrer" }, url));
     const tabs = Object.entries(TABS)
-      .filter(([tab]) => (tab !== "jobs" || app.spec.jobs) && !(past() && ["logs", "shell"].includes(tab)))
+      .filter(([tab]) => (tab !== "jobs" || app.spec.jobs) && isOffered(tab))
       .map(([tab, [title]]) =>
         h("a", { href: to(`app/${app.name}`, { tab }), "aria-current": tab === tabOf(at) && "page" }, title),
       );

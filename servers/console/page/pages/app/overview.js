@@ -10,6 +10,7 @@ import { ask } from "../../parts/dialog.js";
 import { sortable } from "../../parts/list.js";
 import { log } from "../../parts/logs.js";
 import { button, code, columns, facts, link, name, notice, prose, section, when } from "../../parts/widgets.js";
+import { gitRemote } from "../apps.js";
 import { mayReadNodes, nodeLink } from "../nodes.js";
 import { charts } from "./charts.js";
 import { deployList, progress } from "./deploys.js";
@@ -100,7 +101,7 @@ function replicas({ serving, pending }, nodes) {
 function configuration({ app, may }) {
   const { spec, data, parent, children = [], expires, scaling } = app;
   const scaled = spec.scale && `${scaling?.replicas ?? 1} (autoscaling from ${spec.scale.min} to ${spec.scale.max})`;
-  const source = spec.image ?? spec.archive ?? spec.source.repository;
+  const source = spec.image ?? spec.archive ?? spec.source.repository.replace(/^onward:/, gitRemote(""));
   const known = facts({
     Source: copyable(source, name(shortened(source, 200))),
     Branch: !spec.image && !spec.archive && name(spec.source.ref),

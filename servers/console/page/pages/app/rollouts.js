@@ -2,9 +2,10 @@
 
 import { h } from "../../core/dom.js";
 import { call, change } from "../../core/endpoints.js";
+import { commit } from "../../core/words.js";
 import { changeList, checkUnchanged, reviewManifest, veiled } from "../../parts/changes.js";
 import { ask } from "../../parts/dialog.js";
-import { facts, notice } from "../../parts/widgets.js";
+import { facts, notice, prose } from "../../parts/widgets.js";
 import { describeCommit } from "./commits.js";
 
 /** @typedef {Schemas["App"]} App */
@@ -26,18 +27,19 @@ const supersedes = ({ serving }) =>
   serving.rollout && notice("fair", `This supersedes rollout ${serving.rollout}, which is in progress.`);
 
 /** @param {string} app */
-const release = (app) => change("post", "/v1/apps/{app}/release", { app }, {});
+export const release = (app) => change("post", "/v1/apps/{app}/release", { app }, {});
 
 /**
  * A deploy applies the whole declaration, including what a rollback took back.
  * @param {string} app
  * @param {() => Promise<unknown>} start
- * @returns {Promise<Review>}
+ * @returns {Promise<Review & { current: App }>}
  */
-async function reviewDeploy(app, start) {
+export async function reviewDeploy(app, start) {
   const [plan, current] = await Promise.all([readPlan({ app }), call("get", "/v1/apps/{app}", { app })]);
   const unchanged = plan.from ? `The configuration is the same as in release ${plan.from}.` : "This is the first release.";
   return {
+    current,
     view: [
       plan.fields.length ? differences(`Compared with release ${plan.from}`, plan.fields) : h("p", unchanged),
       supersedes(current),
@@ -50,6 +52,14 @@ async function reviewDeploy(app, start) {
 }
 
 /** @param {App} app */
+function skipped({ name, spec, rolled_back = [] }) {
+  const last = rolled_back.at(-1);
+  const command = `onward deploy ${name} --ref ${spec.image ? "sha256:" : ""}${last}`;
+  const text = `was rolled back and is skipped, so the code changes only if there is a newer version. To deploy it anyway, run`;
+  return last && notice("fair", prose(`Version \`${commit(last)}\` ${text} \`${command}\`.`));
+}
+
+/** @param {App} app */
 export function deploy({ name: app, spec }) {
   const ref = { label: "Branch, tag or commit", optional: true, hint: `Default: \`${spec.source.ref}\`` };
   ask({
@@ -59,10 +69,10 @@ export function deploy({ name: app, spec }) {
     verb: "Deploy",
     done: `Deploy of ${app} started`,
     async review({ ref }) {
-      const { view, apply } = await reviewDeploy(app, () =>
+      const { current, view, apply } = await reviewDeploy(app, () =>
         change("post", "/v1/apps/{app}/deploy", { app }, { ref: ref || undefined }),
       );
-      return { view: [ref && h("p", "Deploys ", h("code", ref), "."), view], apply };
+      return { view: [ref ? h("p", "Deploys ", h("code", ref), ".") : skipped(current), view], apply };
     },
   });
 }

@@ -71,7 +71,11 @@ function editOne(app, edited) {
       value: { label: "Value", type: /\n|^\s|\s$/.test(value) ? "text area" : "text", value, optional: true },
     },
     ...SUBMIT,
-    review: ({ variable, value }) => reviewVariables(app, { ...(edited && { [edited]: undefined }), [variable]: value }),
+    async review({ variable, value }) {
+      const { view, apply } = await reviewVariables(app, { ...(edited && { [edited]: undefined }), [variable]: value });
+      const isTaken = variable !== edited && Object.hasOwn(app.spec.env ?? {}, variable);
+      return { view: [isTaken && notice("fair", prose(`This replaces the existing variable \`${variable}\`.`)), view], apply };
+    },
   });
 }
 
