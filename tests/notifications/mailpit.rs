@@ -79,7 +79,7 @@ fn mail_is_grouped_silenced_and_retried() {
     });
     assert_eq!(json(&cluster, "channel list")["items"][0]["queued"], 2);
     put_secret(&cluster, "smtp", "right");
-    let grouped = mail("] 2 warnings");
+    let grouped = mail("] 2 warnings: machine/S1, machine/S2");
     let text = grouped["Text"].as_str().unwrap();
     assert!(text.contains("machine `S2` is unhealthy (Lüfter)"), "{text}");
     assert!(
@@ -91,7 +91,7 @@ fn mail_is_grouped_silenced_and_retried() {
     told(&cluster, "alarm unsilence machine/S3");
     mail("] Warning: machine S3 is unhealthy (Lüfter)");
     set_state(&cluster, &["S1", "S2", "S3"], "healthy");
-    mail("] 3 resolved");
+    mail("] 3 resolved: machine/S1, machine/S2, machine/S3");
     told(&cluster, "channel test ops");
     mail("] Test: notification channel ops works");
     assert_eq!(get("messages").unwrap()["total"], 4);

@@ -174,6 +174,9 @@ fn a_team_hears_of_its_own_failed_deploys_and_sees_only_its_own_alarms() {
         assert!(!member(line).status.success(), "{line}");
     }
 
+    admin("app delete other --yes");
+    hook.wait_for("alarm.ended", "app/other", 1);
+
     drop(chat);
     let failed = run(&mut site.cli(&words("channel test red")), "");
     let message = String::from_utf8_lossy(&failed.stderr);

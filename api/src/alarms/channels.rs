@@ -105,7 +105,12 @@ async fn delete(app: App, Path(name): Path<String>, call: Call) -> Answer {
 }
 
 async fn test(app: App, Path(name): Path<String>) -> Answer {
-    let channel = find(&app, &name, Fresh::default()).await?;
+    // Servers also notify without a quorum.
+    let fresh = Fresh {
+        local: !app.dependencies.cluster.status().healthy,
+        ..Fresh::default()
+    };
+    let channel = find(&app, &name, fresh).await?;
     let sent = match &app.dependencies.channel_tester {
         Some(tester) => tester.test(channel.value.clone()).await,
         None => Err("this node cannot send notifications".to_owned()),

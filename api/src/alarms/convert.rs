@@ -27,6 +27,13 @@ impl TryConvertFrom<Spec> for alarms::Spec {
                 format!("unknown topic `{topic}`: expected any of {}", topics()),
             ));
         }
+        if spec.team.is_some() && !spec.topics.is_empty() && !spec.topics.iter().any(|topic| topic == "apps")
+        {
+            return Err(Invalid::new(
+                "topics",
+                "a team's channel receives only notifications about apps, so it must include `apps`",
+            ));
+        }
         Ok(alarms::Spec {
             name: spec.name,
             transport: match spec.transport {

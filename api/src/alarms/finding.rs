@@ -100,8 +100,6 @@ pub(crate) struct Finding {
     pub problem: Option<String>,
     /// Overrides the action that the text suggests.
     pub action: Option<Action>,
-    /// Whether the problem has been notified as a failed deploy.
-    pub is_quiet: bool,
 }
 
 impl Finding {
@@ -112,7 +110,6 @@ impl Finding {
             text,
             problem: None,
             action: None,
-            is_quiet: false,
         }
     }
 

@@ -48,7 +48,7 @@ async fn list(
     // A site without a quorum is when this is needed most.
     fresh.local |= !is_past && !app.dependencies.cluster.status().healthy;
     let live = if is_past {
-        Live::default()
+        Live::past()
     } else {
         Live::collect(&app).await
     };

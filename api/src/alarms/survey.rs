@@ -25,29 +25,34 @@ pub(super) struct Live {
     findings: Vec<(Option<NodeId>, Finding)>,
     members: Vec<Member>,
     unresponsive: Vec<NodeId>,
+    is_past: bool,
 }
 
 impl Live {
+    /// Of the past, only the recorded alarms are known.
+    pub(super) fn past() -> Live {
+        Live {
+            is_past: true,
+            ..Live::default()
+        }
+    }
+
     pub(super) async fn collect(app: &App) -> Live {
         let reports = Reports::collect(app).await;
         let mut findings = Vec::new();
         for (node, alarm) in reports.alarms() {
-            let is_grave = matches!(alarm.topic.as_str(), "members" | "backups");
-            let severity = if is_grave {
-                Severity::Critical
-            } else {
-                Severity::Warning
-            };
-            // Whichever server leads knows these.
-            let node = (alarm.topic != "members").then_some(NodeId(node));
-            let action = (alarm.topic == "backups").then_some(Action::EditSchedule);
-            findings.push((
-                node,
-                Finding {
-                    action,
-                    ..Finding::new(&alarm.topic, severity, alarm.text)
-                },
-            ));
+            let mut found = Finding::new(&alarm.topic, Severity::Warning, alarm.text);
+            let mut node = Some(NodeId(node));
+            if alarm.topic == "members" {
+                found.severity = Severity::Critical;
+                // Whichever server leads knows these.
+                node = None;
+            } else if alarm.topic == "backups" {
+                found.severity = Severity::Critical;
+                found.problem = Some("schedule".to_owned());
+                found.action = Some(Action::EditSchedule);
+            }
+            findings.push((node, found));
         }
         let tokens = endings::alarm_for_all_tokens(app);
         findings.extend(tokens.map(|text| (None, Finding::new("access", Severity::Warning, text))));
@@ -55,6 +60,7 @@ impl Live {
             findings,
             members: app.dependencies.cluster.status().members,
             unresponsive: reports.unresponsive.into_iter().map(NodeId).collect(),
+            is_past: false,
         }
     }
 }
@@ -93,16 +99,22 @@ pub(super) fn survey(view: &dyn View, now: Millis, live: Live) -> Result<Vec<Sur
             text: found.text,
             node,
             since: now,
-            is_quiet: found.is_quiet,
         };
         add(&mut all, alarm, found.action);
     }
     for alarms::Active { alarm: recorded, .. } in alarms::active(view)? {
-        // Its server has not said that it is over.
-        let is_unknown = recorded
-            .node
-            .is_some_and(|node| live.unresponsive.contains(&node) || overflowing.contains(&recorded.topic));
-        if is_unknown && !all.contains_key(&recorded.id) {
+        // An app has one trouble at a time, so a worse one hides that its last deploy failed.
+        let is_hidden = recorded
+            .id
+            .strip_suffix(alarms::DEPLOY_PROBLEM)
+            .is_some_and(|app| all.contains_key(&format!("{app}health")));
+        let is_unconfirmed = match recorded.node {
+            Some(node) => {
+                live.is_past || live.unresponsive.contains(&node) || overflowing.contains(&recorded.topic)
+            }
+            None => live.is_past && recorded.topic == "members",
+        };
+        if (is_hidden || is_unconfirmed) && !all.contains_key(&recorded.id) {
             add(&mut all, recorded.clone(), None);
         }
         if let Some(found) = all.get_mut(&recorded.id) {

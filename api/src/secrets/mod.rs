@@ -30,6 +30,8 @@ codes!(secrets::Refusal {
     InUse => 409 "secret_in_use",
     /// A node pool uses the secret.
     UsedByPool => 409 "secret_used_by_node_pool",
+    /// A notification channel uses the secret.
+    UsedByChannel => 409 "secret_used_by_channel",
     /// The total size of all secrets would exceed the limit.
     TooMuch => 413 "secret_too_much",
     /// The request names too many secrets.

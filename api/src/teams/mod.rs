@@ -47,6 +47,8 @@ codes!(teams::Refusal {
     QuotaExceeded => 409 "team_quota_exceeded",
     /// A route uses a host outside the team's domains.
     DomainNotAllowed => 403 "team_domain_not_allowed",
+    /// A notification channel still belongs to the team.
+    HasChannel => 409 "team_has_channel",
 });
 
 impl AffectedObjects for Event {

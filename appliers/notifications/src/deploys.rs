@@ -60,7 +60,7 @@ fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: &Rollou
         .next()
         .and_then(|brief| brief.lines().next());
     Ok(Alarm {
-        id: format!("app/{app}:rollout-{number}"),
+        id: format!("app/{app}:{}", alarms::DEPLOY_PROBLEM),
         topic: "apps".to_owned(),
         severity: Severity::Warning,
         object: Some(format!("app/{app}")),
@@ -74,6 +74,5 @@ fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: &Rollou
             .trail
             .last()
             .map_or(rollout.requested_at, |passage| passage.at),
-        is_quiet: false,
     })
 }

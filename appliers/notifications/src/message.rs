@@ -7,7 +7,7 @@ use reqwest::Url;
 
 /// The maximum number of notifications that a message for people spells out.
 const LISTED_MAX: usize = 20;
-const SUBJECT_CHARS_MAX: usize = 120;
+const SUBJECT_BYTES_MAX: usize = 120;
 pub(crate) const TEST_ID: &str = "test";
 
 /// The site that a message comes from.
@@ -55,7 +55,6 @@ pub(crate) fn site_alarm(id: &str, severity: Severity, text: String, since: Mill
         text,
         node: None,
         since,
-        is_quiet: false,
     }
 }
 
@@ -141,15 +140,22 @@ impl Message {
                         };
                         (count > 0).then(|| format!("{count} {}{plural}", wanted.to_lowercase()))
                     });
-                Vec::from_iter(counted).join(", ")
+                let mut objects = Vec::new();
+                for (_, Notification { alarm, .. }) in all {
+                    let object = alarm.object.as_deref().unwrap_or(&alarm.topic);
+                    if objects.len() < LISTED_MAX && !objects.contains(&object) {
+                        objects.push(object);
+                    }
+                }
+                format!("{}: {}", Vec::from_iter(counted).join(", "), objects.join(", "))
             }
         };
-        let printable = summary.chars().filter(|c| !c.is_control() && *c != '`');
-        format!(
-            "[{}] {}",
-            origin.name,
-            String::from_iter(printable.take(SUBJECT_CHARS_MAX))
-        )
+        let mut summary = summary.replace(|c: char| c.is_control() || c == '`', "");
+        if summary.len() > SUBJECT_BYTES_MAX {
+            let start = &summary[..summary.floor_char_boundary(SUBJECT_BYTES_MAX)];
+            summary = format!("{} …", start.rsplit_once(' ').map_or(start, |(words, _)| words));
+        }
+        format!("[{}] {summary}", origin.name)
     }
 
     /// The notifications to spell out, and a sentence about each kind of omission. If there are too many, the most severe are
@@ -209,7 +215,10 @@ pub(crate) mod tests {
         let mut all = vec![started("minor", Severity::Warning); 500];
         all.push(started("major", Severity::Critical));
         let message = Message::direct(all);
-        assert_eq!(message.subject(&origin()), "[north] 1 critical, 500 warnings");
+        assert_eq!(
+            message.subject(&origin()),
+            "[north] 1 critical, 500 warnings: members"
+        );
         let (listed, omissions) = message.listed(&origin());
         assert_eq!((listed.len(), listed[0].alarm.text.as_str()), (20, "major"));
         assert_eq!(omissions, ["And 481 more: https://onward.example/ui/#/alarms"]);

@@ -107,7 +107,7 @@ fn table(channels: &[Channel], now: Time) -> Table {
             "TYPE",
             "DESTINATION",
             "TEAM",
-            "SEVERITY",
+            "MIN SEVERITY",
             "TOPICS",
             "QUEUED",
             "LAST DELIVERY",
@@ -200,10 +200,14 @@ async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
         }
         Err(error) => return Err(error.into()),
     };
+    let before = spec.clone();
     arguments.apply(&mut spec);
     let done = session.client.channel_set(&spec, Some(modified)).await?;
-    let name = spec.name;
+    let name = &spec.name;
     session.output.done(&done, |done| {
+        if spec == before {
+            return format!("channel {name} is unchanged");
+        }
         format!(
             "channel {name} set at revision {}; check it with `onward channel test {name}`",
             done.revision

@@ -205,7 +205,7 @@ fn set_channel(
         // The name is not repeated, because people mistake this field for the password itself.
         if secrets::get(view, secret)?.is_none() {
             return invalid(
-                "`secret` must be the name of a stored secret; see `onward secret put --help`".to_owned(),
+                "`secret` names no stored secret; see `onward secret list`, or store the value with `onward secret put NAME`".to_owned(),
             );
         }
     }

@@ -19,7 +19,7 @@ pub enum Event {
     Unsilenced {
         target: String,
     },
-    /// An alarm started, became more severe, moved to another server or is no longer silenced.
+    /// An alarm started, became more severe, moved to another server or team, or is no longer silenced.
     Raised {
         alarm: Alarm,
         notify: bool,
@@ -63,18 +63,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             SILENCES.put(txn, target, &silence);
         }
         Event::Unsilenced { target } => SILENCES.delete(txn, target),
-        Event::Raised { alarm, notify } => {
-            let mut notified = ALARMS.get(txn, &alarm.id)?.and_then(|row| row.notified);
-            if *notify {
-                notified = Some(alarm.severity);
-                broadcast(txn, ctx, Change::Started, alarm)?;
-            }
-            let row = Active {
-                alarm: alarm.clone(),
-                notified,
-            };
-            ALARMS.put(txn, &alarm.id, &row);
-        }
+        Event::Raised { alarm, notify } => record(txn, ctx, alarm, notify.then_some(Change::Started))?,
         Event::Cleared { alarm } => {
             if let Some(alarm) = ALARMS.expect(txn, &alarm.id)?.as_notified() {
                 broadcast(txn, ctx, Change::Ended, &alarm)?;
@@ -86,9 +75,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             revision,
             notify,
         } => {
-            if *notify {
-                broadcast(txn, ctx, Change::DeployFailed, alarm)?;
-            }
+            record(txn, ctx, alarm, notify.then_some(Change::DeployFailed))?;
             DEPLOYS_REPORTED.put(txn, &(), revision);
         }
         Event::Delivered { name, through } => {
@@ -101,6 +88,29 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             CHANNELS.put(txn, name, &channel);
         }
     }
+    Ok(())
+}
+
+/// Stores an alarm, and queues `change` for the channels.
+fn record(txn: &mut Txn<'_>, ctx: &Context, alarm: &Alarm, change: Option<Change>) -> Result<(), Fault> {
+    let before = ALARMS.get(txn, &alarm.id)?;
+    let mut row = Active {
+        alarm: alarm.clone(),
+        notified: before.as_ref().and_then(|row| row.notified),
+    };
+    if let Some(change) = change {
+        row.notified = Some(alarm.severity);
+        broadcast(txn, ctx, change, alarm)?;
+    } else if let Some((old, new)) = before.and_then(|row| row.as_notified()).zip(row.as_notified()) {
+        // The app has moved to another team.
+        for mut channel in query::channels(txn)?
+            .into_iter()
+            .filter(|channel| !channel.spec.wants(&old))
+        {
+            enqueue(txn, ctx, &mut channel, Change::Started, &new);
+        }
+    }
+    ALARMS.put(txn, &alarm.id, &row);
     Ok(())
 }
 

@@ -44,15 +44,14 @@ pub fn deploys_reported(view: &dyn View) -> Result<Revision, Fault> {
 
 /// Whether the channels have yet to hear of an alarm at this severity, and may.
 pub(super) fn is_due(alarm: &Alarm, row: Option<&Active>, silences: &[(String, Silence)]) -> bool {
-    row.and_then(|row| row.notified) < Some(alarm.severity)
-        && !alarm.is_quiet
-        && silence_of(silences, alarm).is_none()
+    row.and_then(|row| row.notified) < Some(alarm.severity) && silence_of(silences, alarm).is_none()
 }
 
 /// Whether raising an alarm would change its row.
 pub fn is_news(alarm: &Alarm, row: Option<&Active>, silences: &[(String, Silence)]) -> bool {
-    row.is_none_or(|row| row.alarm.severity < alarm.severity || row.alarm.node != alarm.node)
-        || is_due(alarm, row, silences)
+    row.is_none_or(|row| {
+        row.alarm.severity < alarm.severity || row.alarm.node != alarm.node || row.alarm.team != alarm.team
+    }) || is_due(alarm, row, silences)
 }
 
 /// The queues have exactly the notifications that their channels count.

@@ -42,9 +42,10 @@ pub struct Alarm {
     /// The server that holds the alarm in memory; `None` if the alarm follows from the state.
     pub node: Option<NodeId>,
     pub since: Millis,
-    /// Whether no notification is sent, because the problem has already been reported as a failed deploy.
-    pub is_quiet: bool,
 }
+
+/// Ends the ID of the alarm about an app's last deploy. A report of a failed deploy starts that alarm without a delay.
+pub const DEPLOY_PROBLEM: &str = "deploy";
 
 impl Alarm {
     /// Whether `target` is the alarm's topic or object, or a prefix of its object followed by `*`.

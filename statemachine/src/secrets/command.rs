@@ -2,6 +2,7 @@ use super::Event;
 use super::query::{all, get, is_kept, is_seed, of_servers, sealing_key};
 use super::types::*;
 use crate::access::{Kind, Needs, Objects, Verb};
+use crate::alarms;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key, check_length,
@@ -134,6 +135,10 @@ pub enum Refusal {
         "secret `{name}` is in use by node pool `{pool}`, which needs it to terminate its machines; delete the pool first"
     )]
     UsedByPool { name: String, pool: String },
+    #[error(
+        "secret `{name}` is in use by notification channel `{channel}`; change or delete the channel first"
+    )]
+    UsedByChannel { name: String, channel: String },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -235,12 +240,19 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 let name = name.clone();
                 return refuse(Refusal::InUse { name, app });
             }
-            // There are no pools below feature level 11.
+            // There are no pools or channels below feature level 11.
             let mut specs = pools::list(view)?.into_iter().map(|pool| pool.spec);
             if let Some(spec) = specs.find(|spec| spec.credentials_secret.as_ref() == Some(name)) {
                 return refuse(Refusal::UsedByPool {
                     name: name.clone(),
                     pool: spec.name,
+                });
+            }
+            let mut specs = alarms::channels(view)?.into_iter().map(|channel| channel.spec);
+            if let Some(spec) = specs.find(|spec| spec.secret.as_ref() == Some(name)) {
+                return refuse(Refusal::UsedByChannel {
+                    name: name.clone(),
+                    channel: spec.name,
                 });
             }
             Event::Removed { name: name.clone() }

@@ -4,6 +4,7 @@ use super::owners::Owners;
 use super::query::{defaults, exists, get, is_free, is_in_use, object_exists, owner};
 use super::types::*;
 use crate::access::{self, Grants, Kind, Needs, Objects, Verb};
+use crate::alarms;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, Properties, Range, Revision, Stop, View, check_label,
     check_length,
@@ -112,6 +113,8 @@ pub enum Refusal {
         host: String,
         domains: BTreeSet<String>,
     },
+    #[error("notification channel `{channel}` belongs to team `{name}`; delete the channel first")]
+    HasChannel { name: String, channel: String },
 }
 
 fn listed(domains: &BTreeSet<String>) -> String {
@@ -208,6 +211,12 @@ fn delete(view: &dyn View, name: &str) -> Decision<Event, Refusal> {
     let name = name.to_owned();
     if let Some(token) = access::token_with(view, &format!("{ROLE_PREFIX}{name}"))? {
         return refuse(Refusal::HasMember { name, token });
+    }
+    // A later team with the same name must not report to the channels of this one.
+    let mut specs = alarms::channels(view)?.into_iter().map(|channel| channel.spec);
+    if let Some(spec) = specs.find(|spec| spec.team.as_ref() == Some(&name)) {
+        let channel = spec.name;
+        return refuse(Refusal::HasChannel { name, channel });
     }
     let mut events = Vec::new();
     for (object, owner) in Owners::read(view)?.all() {

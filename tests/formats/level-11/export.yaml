@@ -1,6 +1,8 @@
-# 383 objects at revision 637
+# 384 objects at revision 654
 ---
 kind: settings
+alarms:
+  delay_s: 3600
 apps:
   lost_after_s: 3
   pids_max: 2048
@@ -5362,7 +5364,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.aQkBaD/hello-site/.git
+    repository: /tmp/onward-format.gxNeS5/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5423,7 +5425,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.aQkBaD/hello-site/.git
+    repository: /tmp/onward-format.gxNeS5/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5454,7 +5456,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.aQkBaD/hello-site/.git
+    repository: /tmp/onward-format.gxNeS5/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http
@@ -5630,3 +5632,14 @@ spec:
     deadline_ms: 30000
   stop_grace_ms: 10000
   drain_ms: 30000
+---
+kind: channel
+name: ops
+type: email
+url: smtp://127.0.0.1:1
+from: onward@site.example
+to:
+- ops@site.example
+severity: warning
+topics:
+- agents

@@ -3,7 +3,7 @@
 use crate::alarms::finding::{Action, Finding};
 use crate::server::app::App;
 use onward_node::{Metric, Reading};
-use onward_statemachine::alarms::Severity;
+use onward_statemachine::alarms::{DEPLOY_PROBLEM, Severity};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data;
 use onward_statemachine::deployments::instances::{self, Condition, Trouble};
@@ -80,9 +80,15 @@ fn finding(app: &Name, trouble: Trouble, has_earlier_release: bool) -> Finding {
     };
     Finding {
         // A crash loop alternates between several troubles.
-        problem: Some(if is_failed_deploy { "deploy" } else { "health" }.to_owned()),
+        problem: Some(
+            if is_failed_deploy {
+                DEPLOY_PROBLEM
+            } else {
+                "health"
+            }
+            .to_owned(),
+        ),
         action,
-        is_quiet: is_failed_deploy,
         ..Finding::new("apps", severity, text(app, trouble))
     }
 }

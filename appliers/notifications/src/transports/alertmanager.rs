@@ -3,17 +3,17 @@
 use super::http;
 use crate::message::{Message, Origin, TEST_ID, rfc3339};
 use onward_statemachine::Millis;
-use onward_statemachine::alarms::{Change, Notification, Spec};
+use onward_statemachine::alarms::{Change, Notification, Severity, Spec};
 use serde_json::{Value, json};
 
 /// How long an alert lasts unless it is sent again. A leader change must not end it.
 const LIFETIME_MS: u64 = 15 * 60_000;
 
 fn alert(Notification { change, alarm, at }: &Notification, origin: &Origin, now: Millis) -> Value {
-    let name = match change {
-        _ if alarm.id == TEST_ID => "OnwardTest",
-        Change::Started | Change::Ended => "OnwardSiteAlarm",
-        Change::DeployFailed => "OnwardDeployFailed",
+    let name = if alarm.id == TEST_ID {
+        "OnwardTest"
+    } else {
+        "OnwardSiteAlarm"
     };
     let ends = if *change == Change::Ended {
         *at
@@ -38,6 +38,13 @@ fn alert(Notification { change, alarm, at }: &Notification, origin: &Origin, now
     })
 }
 
+/// The severity is a label, so a warning that has become critical is a separate alert that has to end.
+fn superseded(notification: &Notification) -> Option<Notification> {
+    let mut warning = notification.clone();
+    (warning.change, warning.alarm.severity) = (Change::Ended, Severity::Warning);
+    (notification.alarm.severity == Severity::Critical).then_some(warning)
+}
+
 pub(super) async fn send(
     spec: &Spec,
     secret: Option<&str>,
@@ -52,11 +59,12 @@ pub(super) async fn send(
         .trim_end_matches("/api/v2/alerts")
         .to_owned();
     url.set_path(&format!("{base}/api/v2/alerts"));
-    let alerts = message
-        .notifications
-        .iter()
-        .map(|(_, notification)| alert(notification, origin, now));
-    let request = http::post(url, &alerts.collect())?;
+    let mut alerts = Vec::new();
+    for (_, notification) in &message.notifications {
+        alerts.extend(superseded(notification).map(|warning| alert(&warning, origin, now)));
+        alerts.push(alert(notification, origin, now));
+    }
+    let request = http::post(url, &Value::Array(alerts))?;
     http::send(match (&spec.user, secret) {
         (Some(user), password) => request.basic_auth(user, password),
         (None, Some(token)) => request.bearer_auth(token),

@@ -23,7 +23,12 @@ pub(super) fn without_login(url: Url) -> Result<Url, String> {
 /// The innermost error, which names the cause and not the URL.
 pub(super) fn cause(error: &(dyn Error + 'static)) -> String {
     let chain = std::iter::successors(Some(error), |error| (*error).source());
-    chain.last().unwrap_or(error).to_string()
+    let cause = chain.last().unwrap_or(error).to_string();
+    // This is how rustls describes a plain-text greeting.
+    if cause.contains("InvalidContentType") {
+        return "the port does not use TLS; check the scheme and the port of the URL".to_owned();
+    }
+    cause
 }
 
 pub(super) fn post(url: Url, body: &Value) -> Result<RequestBuilder, String> {
