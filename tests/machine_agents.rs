@@ -1,5 +1,6 @@
 //! Machines that join as agents with the boot templates in `examples/agents`, and are then rebooted and retired.
 
+use crate::console::console_of;
 use crate::power::{certificate, put_accounts};
 use crate::running::{RUN, Source, answers, copies, declare, json, told};
 use crate::support::agents::OwnAgent;
@@ -180,6 +181,26 @@ fn an_agent_and_its_machine_follow_each_other() {
     wait_for_state(&cluster, "unreachable");
     let _agent = agents::run(&cluster.dir.path().join("agent"));
     wait_for_state(&cluster, "healthy");
+}
+
+#[test]
+fn the_console_links_an_app_and_its_machine() {
+    let cluster = site("");
+    let _agent = boot(&cluster);
+    told(&cluster, "settings set apps.run_on_servers=false");
+    declare(&cluster, "web", &[RUN]);
+    Source::new().deploy(&cluster, "web");
+
+    let browser = console_of(&cluster.nodes[0]);
+    browser.go("app/web");
+    browser.press("S1");
+    browser.shows("user-data");
+    browser.press("web");
+    browser.shows("Recent deploys");
+    browser.press("hpc-1");
+    browser.press("S1");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.assert_clean();
 }
 
 #[test]

@@ -151,6 +151,21 @@ fn observer(cluster: &Cluster, name: u64) -> Node {
 }
 
 #[test]
+fn the_console_shows_the_observers() {
+    let cluster = Cluster::start_with_keys(1);
+    let join = ["--join", &cluster.nodes[0].peer, "--observer"];
+    let process = cluster.spawn(&observer(&cluster, 2), &join);
+    let browser = crate::console::console_of(&cluster.nodes[0]);
+    browser.press("Standby site");
+    browser.shows("1 observer");
+    browser.shows("onward standby activate");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    drop(process);
+    browser.shows("not responding");
+    browser.assert_clean();
+}
+
+#[test]
 fn a_planned_switch_loses_nothing_and_can_be_reversed() {
     let sites = Sites::start();
     let (cluster, first, second) = (&sites.cluster, &sites.cluster.nodes, &sites.observers);

@@ -17,7 +17,7 @@ use browser::Browser;
 use serde_json::Value;
 
 /// A browser at the console of a node, which is live.
-fn console_of(node: &Node) -> Browser {
+pub fn console_of(node: &Node) -> Browser {
     let browser = Browser::start();
     browser.open(&node.http);
     browser.shows("Live at rev.");

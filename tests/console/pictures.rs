@@ -45,14 +45,21 @@ fn the_readme_shows_what_the_console_shows() {
         &cluster,
         "rack=3,index in (7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18)",
         "unreachable",
-        "their switch is down",
+        "switch is down",
     );
     cluster.ok(&["app", "set", "hello", "GREETING=moon"]);
-    cluster.ok(&["deploy", "hello"]);
+    for _ in 0..40 {
+        crate::pushes::page(&cluster, "hello.localhost");
+    }
 
     let browser = console_of(&cluster.nodes[0]);
+    browser.go("app/hello");
+    browser.until(
+        "requests are counted",
+        "return Number(document.querySelector('.chart.requests strong')?.innerText) > 0",
+    );
     for (name, page, colours, expected) in [
-        ("machines", "machines?rack=3", "light", "their switch is down"),
+        ("machines", "machines?rack=3", "light", "switch is down"),
         ("app", "app/hello", "dark", "serving on"),
     ] {
         browser.emulate(1280, colours);

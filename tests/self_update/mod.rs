@@ -2,6 +2,7 @@
 
 pub mod releases;
 
+use crate::console::console_of;
 use crate::support::alone::text;
 use crate::support::load::{Load, check_acknowledged};
 use crate::support::{Cluster, Process, eventually, free_ports};
@@ -254,6 +255,25 @@ fn a_bad_release_leaves_a_working_cluster() {
     cluster.ok(&["cluster", "upgrade", "resume"]);
     site.assert_levels(1, 0);
     site.assert_no_write_failed(load);
+}
+
+#[test]
+fn the_console_rolls_back_a_failed_upgrade() {
+    let site = Site::of(Cluster::start(3));
+    let broken = site
+        .cluster
+        .file("broken", "#!/bin/sh\necho missing library >&2\nexit 127\n");
+    let release = site.key.release(&site.newer, Path::new(&broken), "broken", &[]);
+    site.cluster.refusal(&["cluster", "upgrade", &release]);
+
+    let browser = console_of(&site.cluster.nodes[0]);
+    browser.press("Upgrades");
+    browser.shows("missing library");
+    assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.press("Roll back");
+    browser.confirm("Roll back");
+    site.wait_for("rolled_back");
+    browser.assert_clean();
 }
 
 #[test]
