@@ -7,10 +7,10 @@ import { past, to } from "../core/place.js";
 import { mayRead, mayWrite } from "../core/session.js";
 import { count, duration, number, size } from "../core/words.js";
 import { alarmList, alarmsOf } from "../parts/alarms.js";
-import { copyable } from "../parts/copy.js";
+import { copyable, copyableCode } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { usage } from "../parts/meter.js";
-import { button, code, empty, facts, heading, notice, prose, section, state, when } from "../parts/widgets.js";
+import { button, empty, facts, heading, notice, prose, section, state, when } from "../parts/widgets.js";
 import { reviewSettings } from "./settings.js";
 
 const COMMAND = "onward cluster backup site.backup";
@@ -44,7 +44,7 @@ export const backups = page({
     past() && notice("fair", "The state of backups is not recorded, so this is the present."),
     alarmList(alarms),
     section("Schedule", schedule ? scheduleFacts(schedule) : empty("No backups are scheduled.")),
-    section("Take a backup now", h("p", copyable(COMMAND, code(COMMAND)))),
+    section("Take a backup now", h("p", copyableCode(COMMAND))),
     offload && section("Offloading to S3", offloadFacts(offload)),
   ],
 
@@ -61,7 +61,7 @@ function scheduleFacts({ destination, interval_ms, keep, kept, newest, running, 
         : state(newest ? "on schedule" : "no backup yet", newest ? "well" : "fair"),
     Destination: copyable(destination),
     Interval: duration(interval_ms),
-    "Newest backup": newest && [when(newest.taken_at), ": ", copyable(newest.name, code(newest.name))],
+    "Newest backup": newest && [when(newest.taken_at), ": ", copyableCode(newest.name)],
     Stored: `${count(kept, "backup")}; the newest ${number(keep)} are kept`,
   });
 }

@@ -5,12 +5,9 @@ import { call } from "../core/endpoints.js";
 import { page } from "../core/page.js";
 import { past } from "../core/place.js";
 import { count, number } from "../core/words.js";
-import { copyable } from "../parts/copy.js";
+import { copyableCode } from "../parts/copy.js";
 import { numeric, sortable } from "../parts/list.js";
-import { code, heading, notice, quiet, section, state, when } from "../parts/widgets.js";
-
-/** @param {string} text */
-const command = (text) => copyable(text, code(text));
+import { heading, notice, quiet, section, state, when } from "../parts/widgets.js";
 
 export const standby = page({
   section: "standby",
@@ -54,11 +51,11 @@ export const standby = page({
       observers.length > 0
         ? section(
             "Switch sites",
-            h("p", "Run ", command("onward standby activate"), ". It checks the standby site before it changes anything."),
+            h("p", "Run ", copyableCode("onward standby activate"), ". It checks the standby site before it changes anything."),
           )
         : section(
             "Set up a standby site",
-            h("p", "Run ", command("onward cluster invite --observer"), " for each server at the other site."),
+            h("p", "Run ", copyableCode("onward cluster invite --observer"), " for each server at the other site."),
           ),
     ];
   },

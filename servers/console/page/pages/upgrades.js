@@ -5,11 +5,11 @@ import { call, change, find } from "../core/endpoints.js";
 import { page } from "../core/page.js";
 import { mayWrite } from "../core/session.js";
 import { words } from "../core/words.js";
-import { copyable } from "../parts/copy.js";
+import { copyableCode } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { sortable } from "../parts/list.js";
 import { usage } from "../parts/meter.js";
-import { button, code, facts, heading, link, notice, prose, quiet, section, state, when } from "../parts/widgets.js";
+import { button, facts, heading, link, notice, prose, quiet, section, state, when } from "../parts/widgets.js";
 
 const COMMAND = "onward cluster upgrade RELEASE";
 /** @type {Record<string, Tone>} */
@@ -38,7 +38,7 @@ export const upgrades = page({
       ),
       upgrade && details(upgrade),
       section("Feature level", facts({ "In use": feature_level, Supported: isUniform ? feature_level_max : levels.join(", ") })),
-      section("Start an upgrade", h("p", "Run ", copyable(COMMAND, code(COMMAND)), " with the file or URL of a signed release.")),
+      section("Start an upgrade", h("p", "Run ", copyableCode(COMMAND), " with the file or URL of a signed release.")),
     ];
   },
 });

@@ -47,6 +47,9 @@ export function copyButton(text, what = shortened(text, 60)) {
  */
 export const copyable = (text, shown = text) => [shown, copyButton(text)];
 
+/** @param {string} text */
+export const copyableCode = (text) => copyable(text, h("code", text));
+
 /**
  * @param {Blob} content
  * @param {string} name

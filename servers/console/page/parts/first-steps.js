@@ -7,10 +7,12 @@ import { create as createApp } from "../pages/apps.js";
 import { scheduleBackups } from "../pages/backups.js";
 import { createZone } from "../pages/names.js";
 import { reviewSettings } from "../pages/settings.js";
-import { copyable } from "./copy.js";
+import { copyableCode } from "./copy.js";
 import { ask } from "./dialog.js";
 import { importInventory } from "./inventory.js";
-import { button, code, section } from "./widgets.js";
+import { button, section } from "./widgets.js";
+
+const MEMBERS_GUIDE = "guides/members.md";
 
 function enableServices() {
   ask({
@@ -37,8 +39,8 @@ const BUTTONS = [
 /** @param {Schemas["FirstStep"]} step */
 function card({ about, command }) {
   const [, kind, title, open] = BUTTONS.find(([part]) => command.includes(part)) ?? [];
-  const guide = !open && h("a", { href: "manual/" + "guides/members.md", target: "_blank" }, "Read the guide");
-  return h("li", h("h3", about), h("p", copyable(command, code(command))), open && mayWrite(kind) && button(title, open), guide);
+  const guide = !open && h("a", { href: `manual/${MEMBERS_GUIDE}`, target: "_blank" }, "Read the guide");
+  return h("li", h("h3", about), h("p", copyableCode(command)), open && mayWrite(kind) && button(title, open), guide);
 }
 
 /**
