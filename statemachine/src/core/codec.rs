@@ -82,6 +82,11 @@ pub(crate) fn decode_two<T: DeserializeOwned, U: DeserializeOwned>(
     Ok((first, value, second))
 }
 
+/// Decodes only the first field of a value.
+pub(crate) fn decode_first<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, DecodeError> {
+    Ok(take(body(bytes)?)?.0)
+}
+
 /// The bytes after the version byte.
 fn body(bytes: &[u8]) -> Result<&[u8], DecodeError> {
     let (&version, body) = bytes.split_first().ok_or(DecodeError::Empty)?;

@@ -36,8 +36,27 @@ impl<K: Key, V: Serialize + DeserializeOwned> Table<K, V> {
     }
 
     pub(crate) fn row(&self, bytes: &[u8]) -> Result<V, Fault> {
-        codec::decode(bytes)
-            .map_err(|error| Fault::corrupt(format!("invalid row in table `{}`: {error}", self.name)))
+        codec::decode(bytes).map_err(|error| self.invalid(&error))
+    }
+
+    fn invalid(&self, error: &codec::DecodeError) -> Fault {
+        Fault::corrupt(format!("invalid row in table `{}`: {error}", self.name))
+    }
+
+    /// The first key at or after `from`, with the first field of its row. The rest of the row is not decoded.
+    pub(crate) fn peek<T: DeserializeOwned>(
+        &self,
+        view: &dyn View,
+        from: &K,
+    ) -> Result<Option<(K, T)>, Fault> {
+        let mut found = None;
+        let end = after_prefix(&[self.prefix]);
+        view.scan(&self.key(from), &end, Order::Ascending, &mut |key, value| {
+            let field = codec::decode_first(value).map_err(|error| self.invalid(&error));
+            found = Some(K::decode(&mut &key[1..]).and_then(|key| Ok((key, field?))));
+            ControlFlow::Break(())
+        })?;
+        found.transpose()
     }
 
     /// Looks for the row at `key`. The buffer of the key is reused, because most rows are so small that an allocation shows.

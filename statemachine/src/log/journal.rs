@@ -10,7 +10,7 @@ use std::ops::ControlFlow;
 /// All events of one revision.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// Log time.
+    /// Log time. [`last_before`] relies on this being the first field.
     pub at: Millis,
     pub actor: Actor,
     pub command_id: CommandId,
@@ -136,8 +136,9 @@ pub fn last_before(view: &dyn View, at: Millis) -> Result<Revision, Fault> {
     // Log time only rises. Up to `low` all is earlier, and after `high` nothing is.
     while low < high {
         let middle = low + (high - low) / 2;
-        match first_from(view, Revision(middle + 1))? {
-            Some((revision, record)) if record.at < at => low = revision.0,
+        // A record can have thousands of events, and a histogram searches once for each of its bars.
+        match JOURNAL.peek::<Millis>(view, &(middle + 1))? {
+            Some((revision, time)) if time < at => low = revision,
             _ => high = middle,
         }
     }
