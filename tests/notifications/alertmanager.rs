@@ -35,7 +35,7 @@ fn alerts_fire_are_refreshed_and_resolve() {
     let has_alerts = |count| {
         eventually(&format!("{count} alerts fire"), || {
             alerts().is_some_and(|all| all.len() == count)
-        })
+        });
     };
 
     prepare(&cluster, &["S1"]);
