@@ -5,7 +5,7 @@ import { path, read, readAll, write } from "../core/api.js";
 import { h } from "../core/dom.js";
 import { here } from "../core/place.js";
 import { mayRead, mayWrite } from "../core/session.js";
-import { number } from "../core/words.js";
+import { actor, number } from "../core/words.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
 import { importInventory } from "../parts/inventory.js";
@@ -146,7 +146,7 @@ function reboots(rounds) {
     "Done#": (one) => one.done,
     "Failed#?": (one) => one.failed,
     "Waiting#": (one) => one.waiting,
-    "Started by?": (one) => name(one.by),
+    "Started by?": (one) => name(actor(one.by)),
     actions:
       mayWrite("machine") && ((one) => [act(one.round, one.state === "paused" ? "Resume" : "Pause"), act(one.round, "Cancel")]),
   });

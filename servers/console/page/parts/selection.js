@@ -40,14 +40,14 @@ export function checkbox({ serial }) {
 export function selectionBar(machines) {
   const listed = new Set(machines.map(({ serial }) => serial));
   for (const serial of selected) if (!listed.has(serial)) selected.delete(serial);
-  const serials = [...selected];
+  // A click can come before the redraw, so the buttons read the selection themselves.
   return [
     selected.size > 0 && [
       h("strong", `${number(selected.size)} selected`),
-      button("Reboot", () => reboot(serials)),
-      button("Set state", () => setState(serials)),
-      button("Retire", () => retire(serials)),
-      button("Clear", () => select(serials, false), { class: "plain" }),
+      button("Reboot", () => reboot([...selected])),
+      button("Set state", () => setState([...selected])),
+      button("Retire", () => retire([...selected])),
+      button("Clear", () => select([...selected], false), { class: "plain" }),
     ],
     selected.size < listed.size &&
       button(`Select all ${number(listed.size)}`, () => select([...listed], true), { class: "plain" }),
