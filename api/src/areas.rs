@@ -95,7 +95,7 @@ pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
         return true;
     }
     if let Event::Alarms(event) = event {
-        return crate::alarms::shows_event(view, event);
+        return crate::server::alarm_access::shows_event(view, event);
     }
     let mut subjects = BTreeSet::new();
     affected_objects(event, &mut subjects);

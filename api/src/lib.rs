@@ -49,12 +49,11 @@ mod teams;
 #[cfg(test)]
 mod tests;
 
-pub use alarms::survey::alarm_survey;
 pub use convert::ConvertFrom;
-pub use deployments::metrics::Recorder as AppMetrics;
 pub use onward_api_client::{backup, client, wire};
-pub use router::{boot_files, guard_past_documents, router};
+pub use router::{alarm_survey, boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};
+pub use server::app_metrics::AppMetrics;
 pub use server::hosts::{Hosts, is_browser};
 pub use server::problem;
 pub use server::request::{ForeignCertificate, Peer};

@@ -15,6 +15,7 @@ use axum::middleware::{self, Next};
 use axum::routing::get;
 use http::{Method, Uri};
 use onward_statemachine::Command;
+use onward_statemachine::alarms::Alarm;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The API of one node. To learn the peer's address for the journal, serve it with
@@ -34,13 +35,18 @@ pub fn router(dependencies: Dependencies) -> Router {
 }
 
 /// The rules of commands that depend on the settings of this node.
-pub(crate) fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
+fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
     deployments::kubernetes::check(app, commands)?;
     machines::server_addresses::check(app, commands)?;
     services::addresses::check(app, commands)?;
     deployments::addresses::check_names(app, commands)
+}
+
+/// A function that finds the site's current alarms, for the applier that records them.
+pub fn alarm_survey(dependencies: Dependencies) -> impl Fn() -> onward_node::BoxFuture<'static, Vec<Alarm>> {
+    crate::alarms::survey::surveyor(App::new(dependencies, Metrics::default(), rules))
 }
 
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.

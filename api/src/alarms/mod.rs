@@ -7,14 +7,11 @@ mod routes;
 mod silences;
 pub(crate) mod survey;
 
-use crate::server::access::Kind;
 use crate::server::app::App;
 use crate::server::problem::codes;
-use crate::server::redaction::mentions;
 use crate::subjects::{AffectedObjects, ChannelName, Subject};
-use onward_access::AuthorizedView;
 use onward_node::{Metric, Reading};
-use onward_statemachine::alarms::{self, Alarm, Event};
+use onward_statemachine::alarms::{self, Event};
 pub(crate) use routes::routes;
 use std::collections::BTreeSet;
 
@@ -35,33 +32,6 @@ impl AffectedObjects for Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         if let Some(name) = channels::changed_by(self) {
             found.insert(Subject::Channel(ChannelName(name.to_owned())));
-        }
-    }
-}
-
-/// A caller must be allowed to see every app and team that an alarm names. Alarms that name none require `read cluster`.
-fn shows_alarm(view: &AuthorizedView<'_>, alarm: &Alarm) -> bool {
-    let hides = |kind| move |name: &str| !view.may_read(kind, name.as_bytes());
-    !mentions(&alarm.text, hides(Kind::App), hides(Kind::Team))
-        && (alarm.team.is_some() || view.may_read(Kind::Cluster, b""))
-        && (alarm.topic != "access" || view.may_read(Kind::Token, b""))
-}
-
-fn shows_silence(view: &AuthorizedView<'_>, target: &str) -> bool {
-    match target.strip_prefix("app/").filter(|app| !app.ends_with('*')) {
-        Some(app) => view.may_read(Kind::App, app.as_bytes()),
-        None => view.may_read(Kind::Cluster, b""),
-    }
-}
-
-pub(crate) fn shows_event(view: &AuthorizedView<'_>, event: &Event) -> bool {
-    match event {
-        Event::Raised { alarm, .. } | Event::Cleared { alarm } | Event::DeployFailed { alarm, .. } => {
-            shows_alarm(view, alarm)
-        }
-        Event::Silenced { target, .. } | Event::Unsilenced { target } => shows_silence(view, target),
-        Event::ChannelSet { .. } | Event::ChannelDeleted { .. } | Event::Delivered { .. } => {
-            view.may_read(Kind::Cluster, b"")
         }
     }
 }

@@ -1,8 +1,9 @@
 //! `/v1/alarms`.
 
 use super::survey::{Live, Surveyed, survey};
-use super::{channels, finding, shows_alarm, shows_silence, silences};
+use super::{channels, finding, silences};
 use crate::convert::{Convert, time};
+use crate::server::alarm_access::{shows_alarm, shows_silence};
 use crate::server::answer::Answer;
 use crate::server::app::{App, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
 use crate::server::endpoints::endpoints;

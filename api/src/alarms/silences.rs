@@ -1,7 +1,8 @@
 //! `/v1/silences`.
 
-use super::{convert, finding, shows_silence};
+use super::{convert, finding};
 use crate::convert::ConvertFrom;
+use crate::server::alarm_access::shows_silence;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;

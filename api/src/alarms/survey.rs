@@ -2,9 +2,7 @@
 
 use super::finding::{self, Action, Finding};
 use crate::access::endings;
-use crate::router::rules;
 use crate::server::app::{App, Dependencies};
-use crate::server::metrics::Metrics;
 use crate::summary::{self, Reports};
 use onward_node::{BoxFuture, Member};
 use onward_statemachine::alarms::{self, Alarm, Severity};
@@ -144,9 +142,7 @@ fn add(all: &mut BTreeMap<String, Surveyed>, alarm: Alarm, action: Option<Action
     );
 }
 
-/// A function that finds the site's current alarms, for the applier that records them.
-pub fn alarm_survey(dependencies: Dependencies) -> impl Fn() -> BoxFuture<'static, Vec<Alarm>> {
-    let app = App::new(dependencies, Metrics::default(), rules);
+pub(crate) fn surveyor(app: App) -> impl Fn() -> BoxFuture<'static, Vec<Alarm>> {
     move || {
         let app = app.clone();
         Box::pin(async move {

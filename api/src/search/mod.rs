@@ -4,9 +4,9 @@
 //! millions. Keys and files are found by the beginning of their names, and the first few thousand by any part.
 
 mod folders;
-pub(crate) mod records;
 
 use crate::convert::ConvertFrom;
+use crate::dns::zones::search::RecordSearch;
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -24,7 +24,6 @@ use onward_statemachine::machines::registry::{self, Selector};
 use onward_statemachine::machines::{leases, netboot, networks};
 use onward_statemachine::services::{addresses, catalog};
 use onward_statemachine::{Fault, access, alarms, every, objects, secrets, teams};
-use records::RecordSearch;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 

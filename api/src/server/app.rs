@@ -78,7 +78,7 @@ pub struct Dependencies {
     /// The traffic and the ports of apps on this node.
     pub apps: Option<Arc<dyn Apps>>,
     /// This server's share of the apps' recent metrics.
-    pub app_metrics: Option<Arc<crate::AppMetrics>>,
+    pub app_metrics: Option<Arc<super::app_metrics::AppMetrics>>,
     pub channel_tester: Option<Arc<dyn onward_node::ChannelTester>>,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,

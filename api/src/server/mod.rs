@@ -1,8 +1,10 @@
 //! The machinery of the server, which knows no area: how requests are read and answered, and metrics.
 
 pub(crate) mod access;
+pub(crate) mod alarm_access;
 pub(crate) mod answer;
 pub(crate) mod app;
+pub(crate) mod app_metrics;
 mod compression;
 pub(crate) mod cursor;
 pub(crate) mod endpoints;

@@ -2,16 +2,12 @@
 //!
 //! The metrics are not in the log. Each server records its own and those of its agents, and a request adds them up.
 
-mod recorder;
-mod series;
-
-pub use recorder::Recorder;
-
 use super::missing;
 use crate::cluster::view::answer_of;
 use crate::convert::time;
 use crate::server::answer::Answer;
 use crate::server::app::App;
+use crate::server::app_metrics::series::{Counts, STEP_MS};
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::request::{Fresh, Params, Path};
@@ -20,7 +16,6 @@ use futures::future::join_all;
 use onward_node::BOUNDS_US;
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::{self, Name};
-use series::{Counts, STEP_MS};
 use std::collections::BTreeMap;
 
 query! {

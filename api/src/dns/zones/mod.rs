@@ -10,6 +10,7 @@ mod master;
 mod plan;
 mod query;
 mod routes;
+pub(crate) mod search;
 
 use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;

@@ -3,8 +3,8 @@
 use super::convert::name;
 use super::import::import;
 use super::master;
+use super::search::RecordSearch;
 use crate::convert::{ConvertFrom, TryConvertFrom};
-use crate::search::records::RecordSearch;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, ReadResult, page};
 use crate::server::app::App;

@@ -1,6 +1,7 @@
 //! Finds DNS records by a part of their name or data.
 
 use crate::convert::ConvertFrom;
+use crate::kinds::PAGE_ROWS;
 use crate::wire::zones::Records;
 use onward_statemachine::dns::zones::{self, Content, RrsetKey, Set};
 use onward_statemachine::{Fault, View, every};
@@ -28,8 +29,7 @@ impl RecordSearch {
         limit: usize,
     ) -> Result<Vec<(RrsetKey, Set)>, Fault> {
         let mut found = Vec::new();
-        for row in every(|after| zones::records(view, content, after, super::PAGE_ROWS)).take(self.names_left)
-        {
+        for row in every(|after| zones::records(view, content, after, PAGE_ROWS)).take(self.names_left) {
             let (name, sets) = row?;
             self.names_left -= 1;
             for (kind, set) in sets {

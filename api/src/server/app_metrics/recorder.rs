@@ -75,7 +75,7 @@ impl Recorder {
     }
 
     /// An app's counts by the start of their interval.
-    pub(super) async fn of_app(&self, app: &Name, created: Revision) -> BTreeMap<u64, Counts> {
+    pub(crate) async fn of_app(&self, app: &Name, created: Revision) -> BTreeMap<u64, Counts> {
         let mut state = self.state.lock().await;
         if state.sampled_at.is_none_or(|at| at.elapsed() >= FRESH) {
             self.sample(&mut state).await;

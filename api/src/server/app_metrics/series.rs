@@ -6,13 +6,13 @@ use onward_statemachine::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub(super) const STEP_MS: u64 = 5 * 60_000;
-pub(super) const RETENTION_MS: u64 = 24 * 3_600_000;
+pub(crate) const STEP_MS: u64 = 5 * 60_000;
+pub(crate) const RETENTION_MS: u64 = 24 * 3_600_000;
 
-pub(super) type Totals = BTreeMap<Name, AppFigures>;
+pub(crate) type Totals = BTreeMap<Name, AppFigures>;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Counts {
+pub(crate) struct Counts {
     /// The number of responses in each bucket of the time to first byte.
     pub latencies: [u64; BOUNDS_US.len() + 1],
     pub errors: u64,
@@ -21,7 +21,7 @@ pub(super) struct Counts {
 
 impl Counts {
     /// Adds the share of another node.
-    pub(super) fn add(&mut self, other: &Counts) {
+    pub(crate) fn add(&mut self, other: &Counts) {
         for (own, other) in self.latencies.iter_mut().zip(other.latencies) {
             *own += other;
         }
@@ -30,7 +30,7 @@ impl Counts {
     }
 
     /// Adds a later sample of the same interval.
-    pub(super) fn extend(&mut self, later: &Counts) {
+    pub(crate) fn extend(&mut self, later: &Counts) {
         let peak = self.memory_bytes.max(later.memory_bytes);
         self.add(later);
         self.memory_bytes = peak;
@@ -54,17 +54,17 @@ impl Counts {
 }
 
 /// The totals of each node at the last sample.
-pub(super) struct Baselines(BTreeMap<NodeId, Totals>);
+pub(crate) struct Baselines(BTreeMap<NodeId, Totals>);
 
 impl Baselines {
     /// The totals of this server start with its process.
-    pub(super) fn new(own: NodeId) -> Self {
+    pub(crate) fn new(own: NodeId) -> Self {
         Baselines([(own, Totals::new())].into())
     }
 
     /// What each app has done since the last sample. `None` stands for a node that did not respond. An agent's first totals
     /// only set its baseline, because another server may have counted them.
-    pub(super) fn advance(&mut self, nodes: Vec<(NodeId, Option<Totals>)>) -> BTreeMap<Name, Counts> {
+    pub(crate) fn advance(&mut self, nodes: Vec<(NodeId, Option<Totals>)>) -> BTreeMap<Name, Counts> {
         let mut baselines = std::mem::take(&mut self.0);
         let mut sample = BTreeMap::<Name, Counts>::new();
         let idle = AppFigures::default();
