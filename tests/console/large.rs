@@ -15,7 +15,7 @@ fn heap(browser: &Browser) -> u64 {
 #[ignore = "takes minutes: `make nightly`"]
 fn lists_stay_short_and_memory_flat() {
     let cluster = Cluster::start_with_agents(1, 2);
-    // These never connect. Their rows are as large as those of running agents, except for the capacity.
+    // These agents never connect, so their table rows have no capacity columns.
     for number in 3..=500 {
         let name = format!("node-{number}");
         let joined = agents::join(

@@ -1,6 +1,6 @@
 //! `/v1/apps/{app}/metrics`: requests, errors, latency and memory over the last 24 hours.
 //!
-//! The metrics are not in the log. Each server records its own and those of its agents, and a request adds them up.
+//! The metrics are not in the log. Each server records its own and its agents' metrics, and a request sums them.
 
 use super::missing;
 use crate::cluster::view::answer_of;

@@ -100,7 +100,7 @@ function quoted(value) {
 }
 
 /**
- * Edits variables as the text of a `.env` file. Those of `shown` that the text no longer has are removed.
+ * Edits variables as the text of a `.env` file. A variable in `shown` is removed if its line is deleted.
  * @param {App} app
  * @param {Record<string, string>} shown
  */
