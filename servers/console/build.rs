@@ -1,4 +1,4 @@
-//! Lists the files of the console and the pages of the manual, which the binary embeds.
+//! Embeds the files of the console and the pages of the manual.
 
 use std::fmt::Write;
 use std::io;
@@ -22,9 +22,8 @@ fn embed(root: &str, extensions: &[&str], output: &str) -> Result<(), Box<dyn st
         &mut io::stdout(),
         format!("cargo::rerun-if-changed={root}\n").as_bytes(),
     )?;
-    let root = Path::new(root).canonicalize()?;
     let mut files = Vec::new();
-    files_below(&root, &mut files)?;
+    files_below(Path::new(root), &mut files)?;
     files.retain(|path| {
         path.extension()
             .is_some_and(|own| extensions.iter().any(|wanted| own == *wanted))
@@ -32,11 +31,9 @@ fn embed(root: &str, extensions: &[&str], output: &str) -> Result<(), Box<dyn st
     files.sort();
     let mut items = String::new();
     for path in files {
-        writeln!(
-            items,
-            "({:?}, include_str!({path:?})),",
-            path.strip_prefix(&root)?
-        )?;
+        // An `include_str!` would name this checkout, but other checkouts may reuse the output.
+        let text = std::fs::read_to_string(&path)?;
+        writeln!(items, "({:?}, {text:?}),", path.strip_prefix(root)?)?;
     }
     Ok(std::fs::write(
         Path::new(&std::env::var("OUT_DIR")?).join(output),
