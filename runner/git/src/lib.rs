@@ -41,7 +41,7 @@ pub use submodules::is_local;
 pub use upstream::Upstream;
 
 use onward_runner_host::user::Users;
-use onward_statemachine::deployments::apps::{SourceId, pushed_to};
+use onward_statemachine::deployments::apps::SourceId;
 use onward_statemachine::deployments::pushes::full_names;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -310,104 +310,6 @@ impl Git {
             }
         }
         Ok(found)
-    }
-
-    /// Puts the contents of files in Git LFS where their pointers are.
-    async fn fill_lfs(
-        &self,
-        tree: &Tree,
-        place: &Path,
-        listing: Vec<u8>,
-        size: &mut TreeSize,
-    ) -> Result<(), GitError> {
-        let failed = |error| GitError::Io("cannot read Git LFS files".to_owned(), error);
-        let folder = place.to_owned();
-        let pointers = blocking(move || lfs::pointers(&folder, &listing))
-            .await
-            .map_err(failed)?;
-        pointers
-            .iter()
-            .try_for_each(|pointer| size.add_bytes(pointer.size))?;
-        let kept = tree.cache.join("lfs/objects");
-        let mut stores = vec![kept.clone()];
-        if !pointers.is_empty() {
-            stores.extend(self.lfs_of(&tree.repository).await?);
-        }
-        let fill = |pointers: Vec<lfs::Pointer>| {
-            let (folder, stores) = (place.to_owned(), stores.clone());
-            blocking(move || lfs::fill(&folder, pointers, &stores))
-        };
-        let missing = fill(pointers.clone()).await.map_err(failed)?;
-        let Some(first) = missing.first().map(|pointer| pointer.file.display().to_string()) else {
-            return Ok(());
-        };
-        let fetched = self.fetch_lfs(tree, &missing, &kept).await;
-        let missing = fill(missing).await.map_err(failed)?;
-        let first = missing
-            .first()
-            .map_or(first, |pointer| pointer.file.display().to_string());
-        let problem = |why: String, permanent| GitError::Lfs {
-            file: first,
-            repository: tree.repository.clone(),
-            why,
-            permanent,
-        };
-        match fetched {
-            _ if missing.is_empty() => blocking(move || {
-                lfs::keep_only(&kept, &pointers);
-                Ok(())
-            })
-            .await
-            .map_err(failed),
-            Err(GitError::Failed { message, .. }) if message.contains("not a git command") => Err(problem(
-                "git-lfs is not installed on this node; install the git-lfs package on each node".to_owned(),
-                true,
-            )),
-            Err(GitError::Refused(why)) => Err(problem(why, true)),
-            Err(error) => Err(problem(format!("download failed: {error}"), false)),
-            Ok(()) => Err(problem("the file is missing on the LFS server".to_owned(), false)),
-        }
-    }
-
-    async fn fetch_lfs(&self, tree: &Tree, missing: &[lfs::Pointer], kept: &Path) -> Result<(), GitError> {
-        // A repository may name another server for them.
-        let blob = format!("{}:.lfsconfig", tree.commit);
-        let mut asked = self.cli.git_in(&tree.cache);
-        asked.args(["config", "--blob", &blob, "--get", "lfs.url"]);
-        let named = match self.cli.run("config", RESOLVE_TIMEOUT, None, asked).await {
-            Ok(url) => {
-                let url = submodules::address(&tree.repository, String::from_utf8_lossy(&url).trim());
-                Some(url.map_err(|message| GitError::Failed { what: "lfs", message })?)
-            }
-            Err(_) => None,
-        };
-        if named.is_none() && pushed_to(&tree.repository).is_some() {
-            return Err(GitError::Refused(
-                "the cluster's repositories do not support Git LFS: commit the files themselves (`git lfs migrate export \
-                 --include='*'`), or set `lfs.url` in .lfsconfig to an LFS server"
-                    .to_owned(),
-            ));
-        }
-        let server = named.as_ref().unwrap_or(&tree.repository);
-        if self.copy_lfs(server, missing, kept).await? {
-            return Ok(());
-        }
-        let mut command = self.cli.remote(server).await?;
-        // git-lfs would look into a repository on this machine by itself.
-        let origin = match submodules::is_local(&tree.repository) {
-            true => server,
-            false => &tree.repository,
-        };
-        command.arg("-c").arg(format!("remote.origin.url={origin}"));
-        if let Some(url) = &named {
-            command.arg("-c").arg(format!("lfs.url={url}"));
-        }
-        command.arg("--git-dir").arg(&tree.cache);
-        command.args(["lfs", "fetch", "origin", tree.commit.as_str()]);
-        self.cli
-            .run("lfs", FETCH_TIMEOUT, Some(server), command)
-            .await
-            .map(|_| ())
     }
 
     fn cache(&self, repository: &str, commit: &SourceId) -> PathBuf {
