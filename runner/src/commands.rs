@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::programs::Programs;
 use onward_node::{AppCommand, CallError, CommandEvent, RunningCommand, Within};
 use onward_runner_drivers::{DriverError, Exec, ExecTarget, InstanceId, Program, Registry, Status};
-use onward_runner_host::logs::{LOG_BYTES_MAX, rotate, with_output};
+use onward_runner_host::logs::{LOG_BYTES_MAX, Marking, rotate, with_output};
 use onward_runner_host::processes::exit;
 use onward_runner_host::user::User;
 use onward_statemachine::deployments::apps::{Name, Spec};
@@ -193,6 +193,7 @@ impl Commands {
             user,
         };
         let running = self.drivers.exec(exec).await.map_err(Failure::transient)?;
+        let _marking = Marking::start(output);
         match keep(running, output).await {
             0 => Ok(()),
             status => {

@@ -42,12 +42,10 @@ impl Logs for LocalLogs {
                     };
                     self.drivers.logs(&id, start).await.next().await
                 }
-                Output::Requests(app) => read_piece(request_log(&self.directory, &app), start, true).await,
-                Output::Build { app, inputs } => {
-                    read_piece(self.builds.log_file(&app, &inputs), start, false).await
-                }
+                Output::Requests(app) => read_piece(request_log(&self.directory, &app), start).await,
+                Output::Build { app, inputs } => read_piece(self.builds.log_file(&app, &inputs), start).await,
                 Output::Run { app, number, created } => {
-                    read_piece(output_of(&self.directory, &app, number, created), start, false).await
+                    read_piece(output_of(&self.directory, &app, number, created), start).await
                 }
             }
         })

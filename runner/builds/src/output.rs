@@ -12,14 +12,6 @@ pub const LOG_BYTES_MAX: u64 = 16 << 20;
 /// How long to wait for the last output of a build command that has ended.
 pub(crate) const LAST_OUTPUT: Duration = Duration::from_secs(5);
 
-/// Begins the log of a build anew.
-pub(crate) fn begin(log: &Path) -> std::io::Result<()> {
-    if let Some(folder) = log.parent() {
-        std::fs::create_dir_all(folder)?;
-    }
-    File::create(log).map(drop)
-}
-
 /// Adds to the log of a build, up to [`LOG_BYTES_MAX`]. The build goes on if the log cannot be written.
 pub(crate) fn note(log: &Path, text: &str) {
     let written = File::options().append(true).open(log).and_then(|mut file| {

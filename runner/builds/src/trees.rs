@@ -16,7 +16,7 @@ use nix::unistd::Pid;
 use onward_runner_detect::{Install, build_script};
 use onward_runner_git::{Git, Locks};
 use onward_runner_host::launch::Launch;
-use onward_runner_host::logs::with_output;
+use onward_runner_host::logs::{self, with_output};
 use onward_runner_host::processes;
 use onward_runner_host::user::User;
 use onward_runner_host::{archive, diagnosis, environment};
@@ -181,8 +181,9 @@ impl Builds {
         for name in names {
             let tree = self.folder.join(&name);
             if !seen.trees.contains(&name) && !seen.logs.contains(&name) {
-                let _ = tokio::fs::remove_file(tree.with_extension("log")).await;
-                let _ = tokio::fs::remove_file(tree.with_extension("old")).await;
+                for extension in ["log", "times", "old", "old-times"] {
+                    let _ = tokio::fs::remove_file(tree.with_extension(extension)).await;
+                }
             }
             let marker = marker(&tree);
             let (whole, there) = (!marker.exists(), tree.exists() || marker.exists());
@@ -306,9 +307,8 @@ impl Builds {
         user: &User,
     ) -> Result<(), BuildError> {
         let log = self.log_file(app, inputs);
-        tokio::fs::write(&log, "")
-            .await
-            .map_err(BuildError::io("cannot write the build log"))?;
+        logs::begin(&log).map_err(BuildError::io("cannot write the build log"))?;
+        let _marking = logs::Marking::start(&log);
         let home = work.with_extension("home");
         tokio::fs::create_dir_all(&home)
             .await

@@ -31,7 +31,7 @@ pub(crate) fn log_file(instances: &Path, id: &InstanceId) -> PathBuf {
 pub(crate) fn logs(instances: &Path, id: &InstanceId, start: Start) -> BoxStream<'static, Piece> {
     let pieces = stream::unfold(Some((log_file(instances, id), start)), |next| async move {
         let (log, start) = next?;
-        let piece = read_piece(log.clone(), start, true).await?;
+        let piece = read_piece(log.clone(), start).await?;
         let next = (!piece.end).then_some((log, Start::At(piece.next)));
         Some((piece, next))
     });

@@ -95,11 +95,15 @@ pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: L
         arguments.requests,
     );
     let is_one = which.instance.is_some() || which.previous;
-    let is_marked = match arguments.raw || session.output.structured() || which.build.or(which.run).is_some()
-    {
-        true => false,
-        false if arguments.timestamps || session.output.terminal() || filter != LogFilter::default() => true,
-        false => !is_one && has_several(session, &app).await,
+    let is_marked = if arguments.raw || session.output.structured() {
+        false
+    } else if which.build.or(which.run).is_some() {
+        arguments.timestamps
+    } else {
+        arguments.timestamps
+            || session.output.terminal()
+            || filter != LogFilter::default()
+            || !is_one && has_several(session, &app).await
     };
     let logs = session.client.app_logs_filtered(&app, which, filter).await?;
     show(

@@ -2,7 +2,7 @@
 
 use super::context::{Dockerfile, copy, pack};
 use super::{FIRST_WORD, Images, odd};
-use crate::output::{LAST_OUTPUT, begin, keep_output, note};
+use crate::output::{LAST_OUTPUT, keep_output, note};
 use crate::{BUILD_TIME, BuildError};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -10,7 +10,7 @@ use bollard::auth::DockerCredentials;
 use bollard::query_parameters::{BuildImageOptionsBuilder, InspectNetworkOptions};
 use futures::StreamExt;
 use onward_runner_drivers::container::EngineError;
-use onward_runner_host::logs::with_output;
+use onward_runner_host::logs::{Marking, begin, with_output};
 use onward_runner_host::{diagnosis, environment};
 use onward_statemachine::deployments::apps::{Name, image_at};
 use serde_json::json;
@@ -55,6 +55,7 @@ impl Images {
         };
         let text = order.dockerfile.text(order.tree)?;
         begin(order.log).map_err(BuildError::io("cannot write the build log"))?;
+        let _marking = Marking::start(order.log);
         let bases = Dockerfile::bases(&text);
         if order.anew {
             for base in &bases {

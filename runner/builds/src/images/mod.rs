@@ -9,7 +9,7 @@ mod ignore;
 pub use build::Order as ImageOrder;
 pub use context::Dockerfile;
 
-use crate::output::{begin, note};
+use crate::output::note;
 use crate::{BUILD_TIME, BuildError, NeededBuilds};
 use bollard::auth::DockerCredentials;
 use bollard::models::ImageInspect;
@@ -23,6 +23,7 @@ use futures::{SinkExt, Stream, StreamExt};
 use onward_node::Live;
 use onward_runner_drivers::container::{Engine, EngineError, close_forgotten, export};
 use onward_runner_git::{Login, Logins};
+use onward_runner_host::logs::{Marking, begin};
 use onward_statemachine::deployments::apps::{Source, SourceId, digest, digest_of, image_at};
 use std::collections::HashMap;
 use std::io;
@@ -166,6 +167,7 @@ impl Images {
             None => {
                 let image = image_at(name, &digest_of(commit));
                 begin(log).map_err(BuildError::io("cannot write the build log"))?;
+                let _marking = Marking::start(log);
                 self.pull(name, &image, Some(log)).await?;
                 self.find(name, commit).await?.ok_or_else(|| odd(&image))?
             }

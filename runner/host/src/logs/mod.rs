@@ -7,7 +7,7 @@
 
 mod times;
 
-pub use times::{MARK_INTERVAL, mark};
+pub use times::{MARK_INTERVAL, Marking, begin, mark};
 
 use onward_node::{LogPosition, Piece, Start};
 use std::fs::File;
@@ -35,10 +35,10 @@ const QUOTED_LINE_CHARS: usize = 400;
 /// Held while an output is rotated, so that no reader sees the file and its copy at odds.
 static EMPTYING: RwLock<()> = RwLock::new(());
 
-/// Reads the chunk of a log at `start`, with timestamps if `is_timed`. Returns `None` if the log is missing or unreadable.
-pub async fn read_piece(log: PathBuf, start: Start, is_timed: bool) -> Option<Piece> {
+/// Reads the chunk of a log at `start`, with its timestamps. Returns `None` if the log is missing or unreadable.
+pub async fn read_piece(log: PathBuf, start: Start) -> Option<Piece> {
     let read = tokio::task::spawn_blocking(move || {
-        read(&log, start, is_timed).unwrap_or_else(|error| {
+        read(&log, start).unwrap_or_else(|error| {
             if error.kind() != ErrorKind::NotFound {
                 tracing::warn!(%error, log = %log.display(), "cannot read log file");
             }
@@ -73,7 +73,7 @@ fn open_aside(log: &Path) -> io::Result<(u64, Option<File>)> {
     }
 }
 
-fn read(log: &Path, start: Start, is_timed: bool) -> io::Result<Option<Piece>> {
+fn read(log: &Path, start: Start) -> io::Result<Option<Piece>> {
     let _guard = EMPTYING.read().unwrap_or_else(PoisonError::into_inner);
     let file = File::open(log)?;
     let length = file.metadata()?.len();
@@ -97,11 +97,7 @@ fn read(log: &Path, start: Start, is_timed: bool) -> io::Result<Option<Piece>> {
     };
     let piece_at = |file: &File, times: &Times, place: LogPosition| {
         let mut bytes = piece(file, place.offset)?;
-        let times = if is_timed {
-            times.of_piece(place.offset, &mut bytes)?
-        } else {
-            Vec::new()
-        };
+        let times = times.of_piece(place.offset, &mut bytes)?;
         let next = LogPosition {
             offset: place.offset + bytes.len() as u64,
             ..place
@@ -311,7 +307,7 @@ mod tests {
     fn rest(log: &Path, mut start: Start) -> (String, Start) {
         let mut text = String::new();
         loop {
-            let Piece { bytes, next, end, .. } = read(log, start, false).unwrap().unwrap();
+            let Piece { bytes, next, end, .. } = read(log, start).unwrap().unwrap();
             start = Start::At(next);
             text.push_str(&String::from_utf8(bytes).unwrap());
             if end {
@@ -365,7 +361,7 @@ mod tests {
         let (_, place) = rest(&log, place);
         std::fs::write(&log, "new\n").unwrap();
         assert_eq!(rest(&log, place).0, "new\n");
-        assert!(read(&folder.path().join("none"), Start::Last(1), false).is_err());
+        assert!(read(&folder.path().join("none"), Start::Last(1)).is_err());
     }
 
     #[test]

@@ -119,6 +119,48 @@ pub fn mark(log: &Path, known: &mut u64) -> io::Result<()> {
     marks.write_all_at(&(u128::from(length) << 64 | u128::from(at.0)).to_be_bytes(), end)
 }
 
+/// Records the times of a log for as long as it is held.
+pub struct Marking {
+    log: PathBuf,
+    task: tokio::task::JoinHandle<()>,
+}
+
+impl Marking {
+    pub fn start(log: &Path) -> Marking {
+        let marked = log.to_owned();
+        let task = tokio::spawn(async move {
+            let mut length = 0;
+            loop {
+                // The log may not exist yet, and a full disk must not stop its writer.
+                let _ = mark(&marked, &mut length);
+                tokio::time::sleep(MARK_INTERVAL).await;
+            }
+        });
+        Marking {
+            log: log.to_owned(),
+            task,
+        }
+    }
+}
+
+impl Drop for Marking {
+    fn drop(&mut self) {
+        self.task.abort();
+        let _ = mark(&self.log, &mut 0);
+    }
+}
+
+/// Empties a log and its times, creating its directory if necessary.
+pub fn begin(log: &Path) -> io::Result<()> {
+    log.parent().map_or(Ok(()), fs::create_dir_all)?;
+    let _guard = EMPTYING.write().unwrap_or_else(PoisonError::into_inner);
+    File::create(log)?;
+    match fs::remove_file(marks_of(log)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+        removed => removed,
+    }
+}
+
 /// Lets the times of an output go with its older part.
 pub(super) fn put_aside(log: &Path) -> io::Result<()> {
     match fs::rename(marks_of(log), marks_of(&aside(log))) {
@@ -153,7 +195,7 @@ mod tests {
         }
         let since = |second: u64| {
             let (mut start, mut times) = (Start::Since(Millis(second * 1000)), Vec::new());
-            while let Some(piece) = super::super::read(&log, start, true)
+            while let Some(piece) = super::super::read(&log, start)
                 .unwrap()
                 .filter(|it| !it.bytes.is_empty())
             {
