@@ -52,7 +52,7 @@ pub use members::{Connection, Members, Serve, Stream};
 pub use membership::{Change, ChangeError, ChangeRefusal, Changed, JoinStep, UnderWay};
 pub use metric::{BOUNDS_US, Histogram, Metric, Reading, Times};
 pub use names::{Names, QueryTrace, RecentQuery};
-pub use notifications::ChannelTester;
+pub use notifications::{ChannelTester, FirstSeen};
 pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};

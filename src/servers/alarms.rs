@@ -35,11 +35,13 @@ impl Node {
     }
 
     pub(super) fn start_alarms(&self, api: Dependencies) {
+        let first_seen = api.alarms_seen.clone();
         let survey: Survey = Arc::new(onward_api::alarm_survey(api));
         self.follow(
             |config| Some((config.alarms.clone(), config.cluster.clone())),
             move |(config, cluster_name), context| {
-                let tracker = applier::drive(Tracker::new(&config, survey.clone()), context.clone());
+                let tracker = Tracker::new(&config, survey.clone(), first_seen.clone());
+                let tracker = applier::drive(tracker, context.clone());
                 let sender = Sender {
                     config,
                     cluster_name,

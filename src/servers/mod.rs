@@ -301,6 +301,7 @@ impl Bound {
             apps: Some(apps.host.apps()),
             app_metrics: Some(app_metrics),
             channel_tester: Some(node.channel_tester()),
+            alarms_seen: onward_node::FirstSeen::default(),
             images: Some(apps.images()),
             kubernetes: Some(apps.kubernetes()),
             agents,

@@ -17,7 +17,7 @@ fn an_alarm_leads_to_its_fix() {
     browser.confirm("Create");
     browser.shows("Zone example.org created");
     told(&cluster, "dns record set example.org www A 192.0.2.10");
-    told(&cluster, "settings set alarms.delay_s=0 alarms.group_s=0");
+    told(&cluster, "dns record set example.org zz A 192.0.2.9");
     let machine = |serial| json!({"serial": serial, "rack": 1, "role": "worker"});
     post(
         &cluster,
@@ -41,6 +41,7 @@ fn an_alarm_leads_to_its_fix() {
         "return document.querySelectorAll('.alarms time').length === 2",
     );
     browser.until("the tab counts them", "return document.title.startsWith('(2) ')");
+    told(&cluster, "settings set alarms.delay_s=0 alarms.group_s=0");
     browser.press("Mark healthy: S9");
     browser.confirm("Set state");
     browser.shows("S9 is healthy");
@@ -84,7 +85,31 @@ fn an_alarm_leads_to_its_fix() {
     browser.press("Serial");
     browser.until("the order is reversed", &format!("{serials} === 'S10,S9,S2'"));
 
+    let keys = (0..45).map(|n| json!({"kind": "kv", "key": format!("k{n:02}"), "value": "v".repeat(n)}));
+    post(&cluster, "apply", &json!({"objects": Vec::from_iter(keys)}));
+    browser.press("Keys");
+    browser.until("keys come by name", &format!("{serials}.startsWith('k00,k01')"));
+    browser.press("Size");
+    browser.until(
+        "sizes sort",
+        "return document.querySelector('[aria-sort=ascending]') !== null",
+    );
+    browser.press("Size");
+    browser.until(
+        "all pages are sorted",
+        &format!("{serials}.startsWith('k44,k43')"),
+    );
+    browser.go("zone/example.org?row_by=Data");
+    browser.until(
+        "records sort",
+        "return /zz.+www/s.test(document.querySelector('table')?.innerText)",
+    );
+
+    let url = format!("{}/v1/files/etc/app.json", cluster.nodes[0].http);
+    let uploaded = cluster.http.put(url).body("{}").send().unwrap();
+    assert!(uploaded.status().is_success());
     for (text, page) in [
+        ("app.json", "file/etc/app.json"),
         ("192.0.2.10", "zone/example.org?q=www.example.org"),
         ("dhcp.lease", "settings?q=dhcp.lease_s"),
     ] {
@@ -96,5 +121,31 @@ fn an_alarm_leads_to_its_fix() {
     browser.open(manual.as_str().unwrap());
     browser.shows("Override a site setting");
     assert_eq!(browser.barriers(), Vec::<String>::new());
+    browser.assert_clean();
+}
+
+#[test]
+fn an_alarm_opens_the_setting_that_fixes_it() {
+    let cluster = Cluster::start(1);
+    told(&cluster, "settings set files.quota_mib=1");
+    let url = format!("{}/v1/files/large", cluster.nodes[0].http);
+    let uploaded = cluster.http.put(url).body(vec![0; 1_000_000]).send().unwrap();
+    assert!(uploaded.status().is_success());
+    let browser = console_of(&cluster.nodes[0]);
+    browser.press("Edit quota: files");
+    browser.fill("Value", "10");
+    browser.press("Review");
+    browser.confirm("Apply");
+    browser.press("Alarms");
+    browser.shows("No alarms");
+
+    browser.press("Backups");
+    browser.press("Schedule backups");
+    browser.fill("Directory", "/nonexistent/backups");
+    browser.press("Review");
+    browser.shows("is not a directory on this server");
+    browser.confirm("Cancel");
+    browser.press("Upgrades");
+    browser.shows("No upgrade has been run");
     browser.assert_clean();
 }

@@ -33,10 +33,10 @@ fn a_failed_push_leads_to_a_rollback() {
     browser.press("the last deploy of app shop failed, and the previous release is still serving");
     browser.press("Deploys");
     browser.shows("Break<b>it by test");
-    browser.press("Deploy 3");
+    browser.press("Rollout 3");
     browser.until(
-        "the build log is shown",
-        "return document.querySelector('.log pre')?.innerText.includes('compiler missing')",
+        "the build log is shown with times",
+        r"return /^\d\d:\d\d:\d\d +compiler missing$/m.test(document.querySelector('.log pre')?.innerText)",
     );
     browser.fill("Search this log", "no such line");
     browser.shows("lines match");
@@ -93,7 +93,9 @@ fn an_add_on_reaches_the_running_app() {
     browser.fill("Custom type", "Redis");
     browser.press("Review");
     browser.confirm("Add");
-    browser.shows("Added redis");
+    browser.shows("Creating redis");
+    // The rollout does not depend on the page that requested it.
+    browser.open(&format!("{}/ui/?again#/app/shop", cluster.nodes[0].http));
     browser.press("Logs");
     browser.until(
         "the app has the variable",
@@ -121,6 +123,8 @@ fn variables_domains_and_charts() {
     browser.press("Review");
     browser.confirm("Add domain");
     answers(&cluster, "other.test", "one -");
+    browser.press("Deploys");
+    browser.shows("Configuration: ");
 
     // The charts come from the server, which stores them.
     let requests = "Number(document.querySelector('.chart.requests strong')?.innerText)";

@@ -93,6 +93,15 @@ fn a_leader_change_repeats_only_the_message_in_flight_and_a_lost_quorum_is_repor
             .is_some_and(|text| text.contains("quorum")),
         "{lost:?}"
     );
+    // Nothing can be recorded now, and the alarm still keeps its age.
+    let url = format!("{}/v1/alarms?target={survivor}", others[1].http);
+    let listed = || cluster.http.get(&url).send().unwrap().json::<Value>().unwrap()["items"][0].clone();
+    let first = listed();
+    assert_eq!(
+        first["manual"], "guides/troubleshooting.md#quorum-is-lost",
+        "{first}"
+    );
+    eventually("its start is fixed", || listed()["since"] == listed()["since"]);
     let _revived = cluster.spawn(others[0], &[]);
     receiver.wait_for("alarm.ended", &survivor, 1);
     assert!(
@@ -117,6 +126,14 @@ fn a_team_hears_of_its_own_failed_deploys_and_sees_only_its_own_alarms() {
     );
     admin("channel set red --type slack --secret slack --team red");
     admin(&format!("channel set site --type webhook --url {}", hook.url));
+
+    let mistaken = "kind: channel\nname: typo\ntype: slack\nsecret: hunter3\n";
+    let plan = run(&mut site.cli(&words("plan -f - -o json")), mistaken);
+    let plan = String::from_utf8_lossy(&plan.stdout);
+    assert!(
+        plan.contains("names no stored secret") && !plan.contains("hunter3"),
+        "{plan}"
+    );
 
     let source = tempfile::tempdir().unwrap();
     std::fs::write(source.path().join("file"), "").unwrap();

@@ -11,8 +11,10 @@ use crate::server::problem::{NOT_FOUND, NOTIFICATION_FAILED, Problem};
 use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
 use crate::subjects::{ChannelName, HistoryObject, Life, named, whole};
 use crate::wire::alarms::{Channel, Spec};
+use crate::wire::manifest::Step;
 use crate::wire::{Invalid, Nothing};
 use onward_statemachine::alarms::{self, Command, Event};
+use onward_statemachine::secrets;
 use onward_statemachine::{Command as AnyCommand, Event as Logged, Fault, Revision, View};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -119,6 +121,24 @@ async fn test(app: App, Path(name): Path<String>) -> Answer {
         NOTIFICATION_FAILED.because(format!("the test of channel `{name}` failed: {error}"))
     })?;
     channel.map(|_| Nothing {}).answer()
+}
+
+/// People mistake `secret` for the password itself, and plans end up in CI logs.
+pub(crate) fn hide_unknown_secrets(view: &dyn View, steps: &mut [Step]) -> Result<(), Fault> {
+    for step in steps.iter_mut().filter(|step| step.kind == "channel") {
+        let Some(secret) = step.after.as_mut().and_then(|after| after.get_mut("secret")) else {
+            continue;
+        };
+        if secrets::get(view, secret.as_str().unwrap_or_default())?.is_some() {
+            continue;
+        }
+        *secret = Value::from("(hidden)");
+        for field in step.fields.iter_mut().filter(|it| it.field == "secret") {
+            field.to = secret.clone();
+            field.diff = None;
+        }
+    }
+    Ok(())
 }
 
 impl kinds::Kind for Spec {

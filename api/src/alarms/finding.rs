@@ -3,7 +3,7 @@
 //! Alarms are written for people, by two conventions: an object is its kind followed by its name in backticks, and the
 //! problem comes before the first `:`, `;` or `(`. The object, the ID and the suggested command rely on them.
 
-use crate::wire::alarms::Fix;
+use super::fixes::Action;
 use onward_statemachine::alarms::Severity;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeSet;
@@ -24,78 +24,13 @@ const NOUNS: [(&str, &str); 12] = [
     ("channel", "channel"),
 ];
 
-/// Each topic's page in the console, for alarms without an object, and its page in the manual.
-const PAGES: [(&str, &str, &str); 15] = [
-    ("members", "nodes", "guides/troubleshooting.md"),
-    ("agents", "nodes", "guides/agents.md#failures"),
-    ("apps", "apps", "guides/debugging-apps.md"),
-    ("networks", "networks", "guides/networks.md"),
-    ("dhcp", "networks", "guides/dhcp.md"),
-    ("zones", "names", "guides/dns.md"),
-    ("certificates", "certificates", "guides/https.md"),
-    ("backups", "backups", "guides/backups.md"),
-    ("storages", "objects", "guides/zodb.md"),
-    ("files", "objects", "guides/files.md"),
-    ("settings", "settings", "guides/configuration.md"),
-    ("services", "names", "guides/service-discovery.md"),
-    ("machines", "machines", "guides/machines.md"),
-    ("access", "access", "guides/access-control.md"),
-    ("notifications", "notifications", "guides/notifications.md"),
-];
-
-/// Something that the console can do on an alarm's page.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Action {
-    RollBack,
-    Deploy,
-    ViewLogs,
-    BackUp,
-    MarkHealthy,
-    Reboot,
-    Remove,
-    Pack,
-    Renew,
-    Test,
-    EditSchedule,
-}
-
-/// The action that an alarm about a kind of object implies by naming a command.
-const SUGGESTED: [(&str, &str, Action); 6] = [
-    ("node/", "`onward node remove ", Action::Remove),
-    ("storage/", "`onward object storage pack ", Action::Pack),
-    ("certificate/", "`onward https renew ", Action::Renew),
-    ("channel/", "`onward channel test ", Action::Test),
-    ("app/", "`onward app backups ", Action::BackUp),
-    ("app/", "`onward logs ", Action::ViewLogs),
-];
-
-impl From<Action> for Fix {
-    fn from(action: Action) -> Fix {
-        let (action, title) = match action {
-            Action::RollBack => ("roll_back", "Roll back"),
-            Action::Deploy => ("deploy", "Deploy again"),
-            Action::ViewLogs => ("view_logs", "View logs"),
-            Action::BackUp => ("back_up", "Back up now"),
-            Action::MarkHealthy => ("mark_healthy", "Mark healthy"),
-            Action::Reboot => ("reboot", "Reboot"),
-            Action::Remove => ("remove", "Remove agent"),
-            Action::Pack => ("pack", "Pack"),
-            Action::Renew => ("renew", "Renew"),
-            Action::EditSchedule => ("edit_schedule", "Edit schedule"),
-            Action::Test => ("test", "Send a test"),
-        };
-        Fix {
-            action: action.to_owned(),
-            title: title.to_owned(),
-        }
-    }
-}
-
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Finding {
     pub topic: String,
     pub severity: Severity,
     pub text: String,
+    /// Defaults to the first object that the text names.
+    pub object: Option<String>,
     /// Names the problem, if its text changes while it lasts or does not distinguish it from others.
     pub problem: Option<String>,
     /// Overrides the action that the text suggests.
@@ -107,6 +42,7 @@ impl Finding {
         Finding {
             topic: topic.to_owned(),
             severity,
+            object: object(&text),
             text,
             problem: None,
             action: None,
@@ -114,7 +50,7 @@ impl Finding {
     }
 
     pub(crate) fn id(&self) -> String {
-        let subject = object(&self.text).unwrap_or_else(|| self.topic.clone());
+        let subject = self.object.as_ref().unwrap_or(&self.topic);
         let problem = self.problem.clone().unwrap_or_else(|| fingerprint(&self.text));
         format!("{subject}:{problem}")
     }
@@ -192,21 +128,6 @@ pub(super) fn command(text: &str) -> Option<&str> {
         .find(|quoted| quoted.starts_with("onward "))
 }
 
-pub(super) fn suggested_action(object: &str, text: &str) -> Option<Action> {
-    let found = SUGGESTED
-        .iter()
-        .find(|(kind, command, _)| object.starts_with(kind) && text.contains(command));
-    found.map(|(.., action)| *action)
-}
-
-/// A topic's page in the console and its page in the manual.
-pub(super) fn pages(topic: &str) -> (&'static str, &'static str) {
-    let found = PAGES.iter().find(|(known, ..)| *known == topic);
-    found.map_or(("alarms", "guides/monitoring.md"), |(_, page, manual)| {
-        (page, manual)
-    })
-}
-
 /// The kinds of objects that alarms name.
 pub(super) fn kinds() -> BTreeSet<&'static str> {
     NOUNS.iter().map(|(_, kind)| *kind).chain(["node"]).collect()
@@ -215,7 +136,6 @@ pub(super) fn kinds() -> BTreeSet<&'static str> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::wire::summary::TOPICS;
 
     fn id(text: &str) -> String {
         Finding::new("members", Severity::Warning, text.to_owned()).id()
@@ -266,14 +186,5 @@ mod tests {
             id("job `a1` of app `shop` failed"),
             id("job `a2` of app `shop` failed")
         );
-    }
-
-    #[test]
-    fn every_topic_has_its_pages() {
-        assert_eq!(PAGES.map(|(topic, ..)| topic), TOPICS);
-        for (.., manual) in PAGES {
-            let file = manual.split('#').next().unwrap();
-            assert!(std::path::Path::new("../docs").join(file).exists(), "{manual}");
-        }
     }
 }

@@ -1,8 +1,9 @@
 //! Alarms, silences and notification channels.
 
-mod channels;
+pub(crate) mod channels;
 mod convert;
 pub(crate) mod finding;
+pub(crate) mod fixes;
 mod routes;
 mod silences;
 pub(crate) mod survey;

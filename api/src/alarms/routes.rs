@@ -1,7 +1,7 @@
 //! `/v1/alarms`.
 
 use super::survey::{Live, Surveyed, survey};
-use super::{channels, finding, silences};
+use super::{channels, finding, fixes, silences};
 use crate::convert::{Convert, time};
 use crate::server::alarm_access::{shows_alarm, shows_silence};
 use crate::server::answer::Answer;
@@ -84,24 +84,17 @@ async fn list(
     found.await?.map(|items| rank(items, limit)).answer()
 }
 
-fn describe(
-    Surveyed {
-        alarm,
-        action,
-        is_recorded,
-    }: Surveyed,
-) -> Alarm {
-    let (page, manual) = finding::pages(&alarm.topic);
+fn describe(Surveyed { alarm, action }: Surveyed) -> Alarm {
     Alarm {
-        id: alarm.id,
         severity: alarm.severity.convert(),
-        since: is_recorded.then(|| time(alarm.since)),
-        page: alarm.object.clone().unwrap_or_else(|| page.to_owned()),
-        manual: manual.to_owned(),
+        since: time(alarm.since),
+        page: fixes::page(&alarm).to_owned(),
+        manual: fixes::manual(&alarm),
         command: finding::command(&alarm.text).map(str::to_owned),
-        fix: action.map(Into::into),
+        fix: fixes::fix(&alarm, action),
         silence_target: alarm.object.clone().unwrap_or_else(|| alarm.topic.clone()),
         silence: None,
+        id: alarm.id,
         topic: alarm.topic,
         text: alarm.text,
         object: alarm.object,

@@ -1,10 +1,11 @@
 //! Collects the alarms of the state and of all servers into one list with distinct IDs.
 
-use super::finding::{self, Action, Finding};
+use super::finding::{self, Finding};
+use super::fixes::Action;
 use crate::access::endings;
 use crate::server::app::{App, Dependencies};
 use crate::summary::{self, Reports};
-use onward_node::{BoxFuture, Member};
+use onward_node::{BoxFuture, FirstSeen, Member};
 use onward_statemachine::alarms::{self, Alarm, Severity};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Fault, Millis, NodeId, View, teams};
@@ -13,8 +14,6 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Surveyed {
     pub alarm: Alarm,
     pub action: Option<Action>,
-    /// Whether the alarm has lasted long enough to be in the log, which has its start.
-    pub is_recorded: bool,
 }
 
 /// The alarms that only running servers know.
@@ -23,6 +22,7 @@ pub(super) struct Live {
     findings: Vec<(Option<NodeId>, Finding)>,
     members: Vec<Member>,
     unresponsive: Vec<NodeId>,
+    first_seen: FirstSeen,
     is_past: bool,
 }
 
@@ -43,12 +43,17 @@ impl Live {
             let mut node = Some(NodeId(node));
             if alarm.topic == "members" {
                 found.severity = Severity::Critical;
+                if found.text.starts_with("no quorum") {
+                    // The notification comes from each server, so it names that server.
+                    found.object = node.map(|node| format!("node/{node}"));
+                    found.problem = Some("quorum".to_owned());
+                }
                 // Whichever server leads knows these.
                 node = None;
             } else if alarm.topic == "backups" {
                 found.severity = Severity::Critical;
                 found.problem = Some("schedule".to_owned());
-                found.action = Some(Action::EditSchedule);
+                found.action = Some(Action::EDIT_SCHEDULE);
             }
             findings.push((node, found));
         }
@@ -58,6 +63,7 @@ impl Live {
             findings,
             members: app.dependencies.cluster.status().members,
             unresponsive: reports.unresponsive.into_iter().map(NodeId).collect(),
+            first_seen: app.dependencies.alarms_seen.clone(),
             is_past: false,
         }
     }
@@ -88,15 +94,16 @@ pub(super) fn survey(view: &dyn View, now: Millis, live: Live) -> Result<Vec<Sur
         if found.is_overflow() {
             overflowing.insert(found.topic.clone());
         }
+        let id = found.id();
         let alarm = Alarm {
-            id: found.id(),
-            object: finding::object(&found.text),
+            since: live.first_seen.get(&id).unwrap_or(now),
+            id,
+            object: found.object,
             team: team_of(view, &found.text)?,
             topic: found.topic,
             severity: found.severity,
             text: found.text,
             node,
-            since: now,
         };
         add(&mut all, alarm, found.action);
     }
@@ -117,7 +124,6 @@ pub(super) fn survey(view: &dyn View, now: Millis, live: Live) -> Result<Vec<Sur
         }
         if let Some(found) = all.get_mut(&recorded.id) {
             found.alarm.since = recorded.since;
-            found.is_recorded = true;
         }
     }
     Ok(all.into_values().collect())
@@ -131,15 +137,7 @@ fn add(all: &mut BTreeMap<String, Surveyed>, alarm: Alarm, action: Option<Action
         }
         return;
     }
-    let action = action.or_else(|| finding::suggested_action(alarm.object.as_ref()?, &alarm.text));
-    all.insert(
-        alarm.id.clone(),
-        Surveyed {
-            alarm,
-            action,
-            is_recorded: false,
-        },
-    );
+    all.insert(alarm.id.clone(), Surveyed { alarm, action });
 }
 
 pub(crate) fn surveyor(app: App) -> impl Fn() -> BoxFuture<'static, Vec<Alarm>> {

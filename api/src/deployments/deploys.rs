@@ -1,5 +1,6 @@
 //! `/v1/apps/{app}/deploys`: the rollouts that people asked for, with their commits.
 
+use super::instances::plan::reconfigured;
 use super::list_of;
 use crate::convert::time;
 use crate::server::answer::Answer;
@@ -11,7 +12,7 @@ use crate::server::request::{Params, Path};
 use crate::wire::app_history::Deploy;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds;
-use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber};
+use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
 use onward_statemachine::deployments::releases;
 use onward_statemachine::wording::reword_reason;
 use onward_statemachine::{Fault, View};
@@ -30,16 +31,31 @@ async fn list(app: App, Path(name): Path<String>, Params(which): Params<List>) -
         let mut rows = instances::rollouts(view, &name, before.map(RolloutNumber), usize::MAX)?.items;
         rows.retain(|(_, rollout)| !rollout.kind.runs_again());
         let next = (rows.len() > limit).then(|| rows[limit - 1].0.0);
-        let deploys = rows
-            .into_iter()
-            .take(limit)
-            .map(|(number, rollout)| describe(view, &name, number, rollout));
-        Ok((deploys.collect::<Result<_, _>>()?, next))
+        let mut deploys = Vec::new();
+        for (index, (number, rollout)) in rows.iter().enumerate().take(limit) {
+            let served = rows[index + 1..]
+                .iter()
+                .find(|(_, older)| older.step == Step::Done);
+            let previous = served.and_then(|(_, older)| older.release);
+            deploys.push(describe(view, &name, *number, rollout.clone(), previous)?);
+        }
+        Ok((deploys, next))
     })
     .await
 }
 
-fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: Rollout) -> Result<Deploy, Fault> {
+/// `previous` is the release that served before.
+fn describe(
+    view: &dyn View,
+    app: &Name,
+    number: RolloutNumber,
+    rollout: Rollout,
+    previous: Option<releases::Number>,
+) -> Result<Deploy, Fault> {
+    let changed = match previous.zip(rollout.release) {
+        Some((from, to)) => reconfigured(view, app, from, to)?,
+        None => None,
+    };
     let release = rollout
         .release
         .map(|number| releases::get(view, app, number))
@@ -66,6 +82,7 @@ fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: Rollout
         ended: rollout.step.is_end(),
         reason: rollout.reason.as_deref().map(reword_reason),
         commit: commit.map(|commit| commit.to_string()),
+        changed,
         subject,
         author,
         requested_by: rollout.requested_by.to_string(),

@@ -109,8 +109,12 @@ impl Draft {
                 if let Some(name) = crate::machines::netboot::manifest::template_set(command) {
                     self.plan.warnings.extend(try_template(&then, name)?);
                 }
+                self.plan
+                    .warnings
+                    .extend(crate::settings::check::warning(command));
             }
         }
+        crate::alarms::channels::hide_unknown_secrets(view, &mut self.plan.steps)?;
         Ok(Some(outcome))
     }
 

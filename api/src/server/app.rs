@@ -80,6 +80,7 @@ pub struct Dependencies {
     /// This server's share of the apps' recent metrics.
     pub app_metrics: Option<Arc<super::app_metrics::AppMetrics>>,
     pub channel_tester: Option<Arc<dyn onward_node::ChannelTester>>,
+    pub alarms_seen: onward_node::FirstSeen,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,
     /// The certificates for HTTPS, with the keys that seal them.
@@ -148,6 +149,7 @@ impl Dependencies {
             apps: None,
             app_metrics: None,
             channel_tester: None,
+            alarms_seen: onward_node::FirstSeen::default(),
             repositories: None,
             https: None,
             files: None,

@@ -12,6 +12,17 @@ use onward_statemachine::settings::{self, Changes, FEATURE_LEVEL_HOLD, Site};
 use onward_statemachine::{Command, Fault, View, system};
 use std::collections::BTreeMap;
 
+/// The warning for a backup directory that this server lacks. It is no error, because the directory may be mounted later.
+pub(crate) fn warning(command: &Command) -> Option<String> {
+    let Command::Settings(settings::Command::Change { changes, .. }) = command else {
+        return None;
+    };
+    let directory: String = serde_json::from_str(changes.get("backup.directory")?.as_ref()?).ok()?;
+    (!std::path::Path::new(&directory).is_dir()).then(|| {
+        format!("`{directory}` is not a directory on this server; backups fail until you create it on every server")
+    })
+}
+
 /// Refuses the commands of one proposal if they leave settings that no server can go by, or cut the caller off.
 pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
     let mut changes = Changes::new();

@@ -1,7 +1,8 @@
 //! The part of a summary that the log has: counts, and the alarms that follow from them.
 
 use super::collector::{Collector, few, findings};
-use crate::alarms::finding::{Action, Finding};
+use crate::alarms::finding::Finding;
+use crate::alarms::fixes::Action;
 use crate::deployments::apps::condition;
 use crate::deployments::{data, jobs};
 use crate::machines::names::describe;
@@ -152,8 +153,8 @@ fn count_machines(
 fn failure(view: &dyn View, machine: &registry::Machine) -> Result<Option<Finding>, Fault> {
     let (serial, state) = (&machine.serial, machine.status.state);
     let action = match state {
-        State::Unreachable if machine.bmc.is_some() => Action::Reboot,
-        State::Unreachable | State::Unhealthy => Action::MarkHealthy,
+        State::Unreachable if machine.bmc.is_some() => Action::REBOOT,
+        State::Unreachable | State::Unhealthy => Action::MARK_HEALTHY,
         _ => return Ok(None),
     };
     // Backticks mark names in alarms.

@@ -1,8 +1,10 @@
 //! Decides when an alarm has started or ended, and records that.
+//!
+//! Only the leader records. The other servers watch too, so that they know the age of an alarm that is not in the log.
 
 use crate::{Config, deploys};
-use onward_node::BoxFuture;
 use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::{BoxFuture, FirstSeen};
 use onward_statemachine::alarms::{self, Active, Alarm, Silence};
 use onward_statemachine::{Command, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,13 +22,8 @@ pub type Survey = Arc<dyn Fn() -> BoxFuture<'static, Vec<Alarm>> + Send + Sync>;
 pub struct Tracker {
     survey: Survey,
     delay_ms: u64,
-    timers: Timers,
-}
-
-/// The changes that have not lasted long enough yet. A new leader starts them again.
-#[derive(Default)]
-struct Timers {
-    present_since: BTreeMap<String, Millis>,
+    first_seen: FirstSeen,
+    /// The recorded alarms that are gone, but not yet for the whole delay. A new leader starts these delays again.
     absent_since: BTreeMap<String, Millis>,
 }
 
@@ -36,37 +33,43 @@ struct Plan {
     clear: Vec<String>,
 }
 
-impl Timers {
+impl Tracker {
+    pub fn new(config: &Config, survey: Survey, first_seen: FirstSeen) -> Self {
+        Tracker {
+            survey,
+            delay_ms: config.delay_s * 1000,
+            first_seen,
+            absent_since: BTreeMap::new(),
+        }
+    }
+
     fn plan(
         &mut self,
         found: Vec<Alarm>,
         recorded: &[Active],
         silences: &[(String, Silence)],
         now: Millis,
-        delay_ms: u64,
     ) -> Plan {
-        let before = std::mem::take(self);
+        let absent_before = std::mem::take(&mut self.absent_since);
         let mut unseen = BTreeMap::from_iter(recorded.iter().map(|row| (&row.alarm.id, row)));
         let mut space = ALARMS_MAX.saturating_sub(recorded.len());
         let mut plan = Plan::default();
-        for mut alarm in found {
+        for alarm in found {
             if let Some(row) = unseen.remove(&alarm.id) {
                 if alarms::is_news(&alarm, Some(row), silences) {
                     plan.raise.push(alarm);
                 }
                 continue;
             }
-            alarm.since = before.present_since.get(&alarm.id).copied().unwrap_or(now);
-            self.present_since.insert(alarm.id.clone(), alarm.since);
-            if now.since(alarm.since) >= delay_ms && space > 0 {
+            if now.since(alarm.since) >= self.delay_ms && space > 0 {
                 space -= 1;
                 plan.raise.push(alarm);
             }
         }
         for id in unseen.into_keys() {
-            let since = before.absent_since.get(id).copied().unwrap_or(now);
+            let since = absent_before.get(id).copied().unwrap_or(now);
             self.absent_since.insert(id.clone(), since);
-            if now.since(since) >= delay_ms {
+            if now.since(since) >= self.delay_ms {
                 plan.clear.push(id.clone());
             }
         }
@@ -74,34 +77,25 @@ impl Timers {
     }
 }
 
-impl Tracker {
-    pub fn new(config: &Config, survey: Survey) -> Self {
-        Tracker {
-            survey,
-            delay_ms: config.delay_s * 1000,
-            timers: Timers::default(),
-        }
-    }
-}
-
 impl Applier for Tracker {
     const NAME: &'static str = "alarms";
     const ACTOR: &'static str = "applier:alarms";
-    const SCOPE: Scope = Scope::Leader;
+    const SCOPE: Scope = Scope::EveryNode;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         // A survey reads every machine, so it runs only as often as the delay requires.
         let interval = Duration::from_millis((self.delay_ms / 4).clamp(500, 15_000));
-        if pass.status.feature_level < alarms::FEATURE_LEVEL || !pass.status.healthy {
-            return Ok(Next::new("waiting for a quorum at feature level 11"));
-        }
-        let found = (self.survey)().await;
-        let state = format!("tracking {} alarms", found.len());
+        let mut found = (self.survey)().await;
+        let next = Next::new(format!("tracking {} alarms", found.len())).after(interval);
         let now = pass.now();
+        self.first_seen.update(&mut found, now);
+        if !pass.leads() || !pass.status.healthy || pass.status.feature_level < alarms::FEATURE_LEVEL {
+            return Ok(next);
+        }
         let (recorded, silences) =
             pass.read(|view| Ok((alarms::active(view)?, alarms::silences(view, now)?)));
-        let plan = self.timers.plan(found, &recorded, &silences, now, self.delay_ms);
+        let plan = self.plan(found, &recorded, &silences, now);
         let mut commands = Vec::new();
         for failures in pass.read(deploys::unreported).chunks(ENTRY_ALARMS_MAX) {
             commands.push(alarms::Command::ReportDeploys {
@@ -121,11 +115,11 @@ impl Applier for Tracker {
         for command in commands {
             pass.propose(Command::Alarms(command)).await?;
         }
-        Ok(Next::new(state).after(interval))
+        Ok(next)
     }
 
     fn step_down(&mut self) {
-        self.timers = Timers::default();
+        self.absent_since.clear();
     }
 }
 
@@ -155,7 +149,7 @@ mod tests {
             let shared = found.clone();
             let survey: Survey =
                 Arc::new(move || Box::pin(std::future::ready(shared.lock().unwrap().clone())));
-            let tracker = Tracker::new(&Config::default(), survey);
+            let tracker = Tracker::new(&Config::default(), survey, FirstSeen::default());
             Site {
                 node,
                 found,
@@ -190,11 +184,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_new_leader_waits_again_and_repeats_nothing() {
+    async fn a_leader_change_delays_and_repeats_nothing() {
         let mut site = Site::new();
         site.run("xxxx").await;
         site.tracker.step_down();
-        assert_eq!(site.run("xxxx").await, []);
         assert_eq!(site.run("x").await, [Change::Started]);
         site.tracker.step_down();
         assert_eq!(site.run("..xxxxxx").await, [Change::Started]);

@@ -26,10 +26,18 @@ pub(super) fn table(deploys: &[Deploy], now: Time) -> Table {
             Cell::maybe(deploy.duration_ms.map(lasted)),
             Cell::maybe(deploy.commit.as_ref().and_then(|commit| commit.get(..8))),
             Cell::maybe(deploy.author.as_ref()),
-            Cell::maybe(deploy.subject.as_ref()),
+            Cell::maybe(message(deploy)),
             Cell::maybe(deploy.build),
             Cell::from(&deploy.requested_by),
         ]);
     }
     table
+}
+
+/// The commit message does not describe a deploy that changes only the configuration.
+fn message(deploy: &Deploy) -> Option<String> {
+    match deploy.changed.as_deref() {
+        Some([]) | None => deploy.subject.clone(),
+        Some(fields) => Some(format!("configuration: {}", fields.join(", "))),
+    }
 }

@@ -86,7 +86,7 @@ fn table(alarms: &[Alarm], now: Time) -> Table {
                 Severity::Critical => Cell::toned("critical", Tone::Bad),
                 Severity::Warning => Cell::toned("warning", Tone::Fair),
             },
-            Cell::from(alarm.since.map_or("new".to_owned(), |since| age(since, now))),
+            Cell::from(age(alarm.since, now)),
             Cell::from(&alarm.silence_target),
             Cell::from(alarm.text.replace('\n', "; ")),
             Cell::from(&alarm.topic),

@@ -50,7 +50,7 @@ const PAGES = new Map(
 const REDIRECTS = new Map(
   Object.entries({
     record: (name) => to(`zone/${name.split("/")[0]}`, { q: name.split("/")[1] }),
-    setting: (q) => to("settings", { q }),
+    setting: (q) => to("settings", { q, do: place().query.do }),
     lease: (q) => to("networks", { q }),
     service_address: () => to("networks"),
   }),

@@ -33,9 +33,8 @@ pub struct Alarm {
     /// The team that the alarm concerns.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub team: Option<String>,
-    /// When the problem began. Omitted until it has lasted for `alarms.delay_s`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub since: Option<Time>,
+    /// When the servers first noticed the problem.
+    pub since: Time,
     /// The console page that shows the problem, as the path after `/ui/#/`.
     pub page: String,
     /// The page of the manual that explains the problem, as the path after `/ui/manual/`.
@@ -43,9 +42,7 @@ pub struct Alarm {
     /// The command that the text suggests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub command: Option<String>,
-    /// The action that usually fixes the problem.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub fix: Option<Fix>,
+    pub fix: Fix,
     /// The narrowest target that silences this alarm.
     pub silence_target: String,
     /// The silence that holds back the alarm's notifications.
@@ -53,16 +50,19 @@ pub struct Alarm {
     pub silence: Option<Silence>,
 }
 
-/// An action that fixes an alarm.
+/// The action that usually fixes an alarm.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 #[schema(as = AlarmFix)]
 pub struct Fix {
-    /// `roll_back`, `deploy`, `view_logs`, `back_up`, `mark_healthy`, `reboot`, `remove`, `pack`, `renew`, `test` or
-    /// `edit_schedule`.
+    /// Such as `roll_back`, `reboot` or `renew`. It is `read_manual` if the console cannot fix the problem; the alarm's
+    /// `manual` then has the steps.
     pub action: String,
     /// The text of a button for the action.
     pub title: String,
+    /// The console page that offers the action, as the path after `/ui/#/`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub page: Option<String>,
 }
 
 /// The current alarms.

@@ -23,6 +23,10 @@ pub struct Deploy {
     /// The commit, or the digest of the image or archive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub commit: Option<String>,
+    /// The configuration fields that changed, such as `env.MODE`. Present only if the commit is the same as in the release
+    /// that served before.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub changed: Option<Vec<String>>,
     /// The first line of the commit message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,

@@ -7,7 +7,7 @@ use super::view::answer_of;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
-use crate::server::params::Read;
+use crate::server::params::query;
 use crate::server::problem::{Coded, FIELD_INVALID, NOT_FOUND, Problem, RELEASE_REJECTED, codes};
 use crate::server::request::{Call, Fresh, Json, Params};
 use crate::subjects::{AffectedObjects, Subject};
@@ -49,7 +49,7 @@ endpoints! {
 
     /// Get the progress of the current or most recent upgrade
     UPGRADE_GET => get,
-        Only(Read, Cluster), query<Read>, answer<Upgrade>;
+        Only(Read, Cluster), query<UpgradeQuery>, answer<Upgrade>;
 
     /// Start an upgrade to a signed release, or resume the upgrade to the same release
     UPGRADE_START => start,
@@ -76,11 +76,22 @@ endpoints! {
         Only(Write, Cluster), writes, done;
 }
 
-async fn get(app: App, Params(read): Params<Read>) -> Answer {
+query! {
+    UpgradeQuery {
+        /// If no upgrade has been run, return only the revision instead of a 404 error.
+        optional: Option<bool>,
+        fresh: Fresh,
+    }
+}
+
+async fn get(app: App, Params(read): Params<UpgradeQuery>) -> Answer {
     let members = Vec::from_iter(app.dependencies.cluster.status().servers().cloned());
     let found = app
         .read(read.fresh, |view| convert::upgrade(view, &members))
         .await?;
+    if read.optional == Some(true) {
+        return found.answer();
+    }
     found
         .or_else(|| NOT_FOUND.because(upgrades::Refusal::NotFound.to_string()))?
         .answer()

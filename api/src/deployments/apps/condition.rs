@@ -1,6 +1,7 @@
 //! The condition of apps, for operators: metrics in `/metrics`, and alarms of the cluster.
 
-use crate::alarms::finding::{Action, Finding};
+use crate::alarms::finding::Finding;
+use crate::alarms::fixes::Action;
 use crate::server::app::App;
 use onward_node::{Metric, Reading};
 use onward_statemachine::alarms::{DEPLOY_PROBLEM, Severity};
@@ -73,10 +74,10 @@ fn finding(app: &Name, trouble: Trouble, has_earlier_release: bool) -> Finding {
     };
     let action = match trouble {
         Trouble::Pending { .. } | Trouble::NodeLost { .. } => None,
-        Trouble::NeverServed { .. } => Some(Action::Deploy),
-        Trouble::DeployFailed { .. } => Some(Action::RollBack),
-        _ if has_earlier_release => Some(Action::RollBack),
-        _ => Some(Action::ViewLogs),
+        Trouble::NeverServed { .. } => Some(Action::DEPLOY),
+        Trouble::DeployFailed { .. } => Some(Action::ROLL_BACK),
+        _ if has_earlier_release => Some(Action::ROLL_BACK),
+        _ => Some(Action::VIEW_LOGS),
     };
     Finding {
         // A crash loop alternates between several troubles.

@@ -1,6 +1,7 @@
 //! The state of an app for display. The CLI and the console both show it, so that they never disagree.
 
 use crate::wire::latest::apps::{App, AppState};
+use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Serving, Trouble};
 use onward_statemachine::wording::reword_reason;
@@ -21,6 +22,7 @@ pub(super) fn with_state(mut app: App, view: &dyn View) -> Result<App, Fault> {
         severity,
         reason: reason(view, &name, &serving)?.as_deref().map(reword_reason),
         rollback_targets: earlier.map(|release| release.0).collect(),
+        addon_of: addons::served_by(view, &name)?.map(|addon| addon.app.0),
     });
     Ok(app)
 }

@@ -1,7 +1,7 @@
 //! Rollouts of apps, and the instances that they run.
 
 pub(crate) mod convert;
-mod plan;
+pub(super) mod plan;
 mod routes;
 
 use crate::convert::{ConvertFrom, shown};

@@ -105,6 +105,24 @@ fn compare_with(
     })
 }
 
+/// The names of the fields in which two releases differ. `None` if they have different commits, or one is not retained.
+pub(crate) fn reconfigured(
+    view: &dyn View,
+    name: &Name,
+    from: releases::Number,
+    to: releases::Number,
+) -> Result<Option<Vec<String>>, Fault> {
+    let before = commit(view, name, Some(from))?;
+    if before.is_null() || before != commit(view, name, Some(to))? {
+        return Ok(None);
+    }
+    let before = configuration(view, name, Some(from))?;
+    let after = configuration(view, name, Some(to))?;
+    let mut fields = Vec::new();
+    compare(String::new(), before.get("spec"), after.get("spec"), &mut fields);
+    Ok(Some(fields.into_iter().map(|it| it.field).collect()))
+}
+
 /// The configuration that a release runs with; without a release, the declared one.
 fn configuration(view: &dyn View, name: &Name, release: Option<releases::Number>) -> Result<Value, Fault> {
     let mut spec = instances::running_as(view, name, release)?;

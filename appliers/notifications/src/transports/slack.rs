@@ -1,7 +1,7 @@
 //! Slack's incoming webhooks, which Mattermost, Rocket.Chat and Discord accept too.
 
 use super::http;
-use crate::message::{Message, Origin, label, timing};
+use crate::message::{Message, Origin, description, label, timing};
 use serde_json::json;
 
 /// Users' text must not become a link or mention everybody.
@@ -29,12 +29,11 @@ fn text(message: &Message, origin: &Origin) -> String {
         format!("[{}]", escaped(&origin.name))
     };
     for notification in listed {
-        let alarm = &notification.alarm;
-        let link = origin.link(alarm.object.as_deref());
+        let link = origin.link(notification.alarm.object.as_deref());
         let (label, timing) = (label(notification), timing(notification));
         lines.push(format!(
             "{prefix} *{label}:* {} (<{}|{timing}>)",
-            escaped(&alarm.text),
+            escaped(&description(notification)),
             escaped(&link)
         ));
     }

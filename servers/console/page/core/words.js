@@ -80,3 +80,5 @@ export const linesOf = (text) =>
     .split("\n")
     .map((line) => line.trim())
     .filter(Boolean);
+
+export const routeText = ({ host, path = "/" }) => host + path.replace(/\/$/, "");

@@ -73,6 +73,8 @@ export const access = {
       secrets && section("Secrets", list("secrets", secrets, secretCells), may("secret") && button("Set secret", putSecret)),
     ];
   },
+
+  fixes: { new_token: ({ roles }) => roles && createToken(roles) },
 };
 
 /** A line for each set of verbs. */

@@ -4,12 +4,12 @@
 import { address, path, readAll, write } from "../core/api.js";
 import { go, to } from "../core/place.js";
 import { mayWrite } from "../core/session.js";
-import { number, shortened } from "../core/words.js";
-import { reviewManifest } from "../parts/changes.js";
+import { number, routeText, shortened } from "../core/words.js";
+import { planView, reviewManifest } from "../parts/changes.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS } from "../parts/events.js";
 import { sortable } from "../parts/list.js";
-import { button, filter, heading, link, prose, state, when } from "../parts/widgets.js";
+import { button, filter, heading, link, prose, quiet, state, when } from "../parts/widgets.js";
 
 const RANKS = ["bad", "fair", "well", "idle"];
 const GROUPS = { bad: "failing", fair: "updating", well: "serving", idle: "not running" };
@@ -30,7 +30,7 @@ export function condition(app, rollout) {
 
 export const gitRemote = (app) => address(`../git/${app}`).href;
 
-const routes = ({ spec }) => (spec.routes ?? []).map(({ host, path = "" }) => host + path.replace(/\/$/, ""));
+const routes = ({ spec }) => (spec.routes ?? []).map(routeText);
 
 export const apps = {
   section: "apps",
@@ -49,7 +49,7 @@ export const apps = {
     const groups = [...Map.groupBy(all, toneOf)].map(([tone, some]) => state(`${number(some.length)} ${GROUPS[tone]}`, tone));
     const found = all.filter((app) => [app.name, app.state.text, ...routes(app)].some((text) => text.includes(q.toLowerCase())));
     const cells = {
-      App: (app) => link("app", app.name),
+      App: (app) => [link("app", app.name), app.state.addon_of && quiet(" add-on of ", app.state.addon_of)],
       State: (app) => condition(app, app.rollout),
       "Reason?": (app) => app.state.reason && prose(shortened(app.state.reason.split(/; its last output|\n/)[0])),
       "Release#": (app) => app.serving.release,
@@ -94,7 +94,10 @@ export function create() {
       };
       const review = await reviewManifest([{ kind: "app", name, spec }], { afterwards });
       if (!review.plan.create) throw new Error(`App \`${name}\` already exists. Choose another name.`);
-      return review;
+      // The defaults would bury what was typed.
+      const [step] = review.plan.steps;
+      const typed = Object.entries(step.after.spec).filter(([field]) => spec[field]?.length !== 0 && spec[field] != null);
+      return { ...review, view: planView({ ...review.plan, steps: [{ ...step, after: { spec: Object.fromEntries(typed) } }] }) };
     },
   });
 }

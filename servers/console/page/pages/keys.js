@@ -11,6 +11,7 @@ import { copyButton } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { readWhy, revertButton, why } from "../parts/events.js";
 import { folder, readFolder } from "../parts/folder.js";
+import { numeric } from "../parts/list.js";
 import { button, heading, link, name, quiet, section } from "../parts/widgets.js";
 import { absent } from "./timeline.js";
 
@@ -27,8 +28,8 @@ export const keys = {
   view(page, { query: { prefix } }) {
     const cells = {
       Value: (pair) => (pair.begins == null ? quiet("binary data") : h("code.cut", pair.begins)),
-      "Size#?": (pair) => size(pair.size),
-      "Revision#?": (pair) => number(pair.modified),
+      "Size#?": numeric((pair) => pair.size, size),
+      "Revision#?": numeric((pair) => pair.modified, number),
     };
     return [
       heading("Keys", null, mayWrite("kv") && button("Add key", () => put({ key: prefix }))),

@@ -64,6 +64,7 @@ export const machine = {
   fixes: {
     mark_healthy: ({ machine }) => machine && setState(machine),
     reboot: ({ machine }) => machine?.bmc && setPower(machine),
+    power_off: ({ machine }) => machine?.bmc && setPower(machine, "off"),
   },
 };
 
@@ -145,8 +146,12 @@ function hardware(serial) {
 
 const reason = { label: "Reason", optional: true };
 
-function setPower({ serial }) {
-  const action = { label: "Action", options: { cycle: "Reboot", on: "Power on", shutdown: "Shut down", off: "Force power off" } };
+function setPower({ serial }, value = "cycle") {
+  const action = {
+    label: "Action",
+    value,
+    options: { cycle: "Reboot", on: "Power on", shutdown: "Shut down", off: "Force power off" },
+  };
   const boot = {
     label: "Boot from",
     optional: true,

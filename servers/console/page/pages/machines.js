@@ -12,21 +12,7 @@ import { importInventory } from "../parts/inventory.js";
 import { sortable } from "../parts/list.js";
 import { racks, tally, TONES } from "../parts/racks.js";
 import { checkbox, selectionBar } from "../parts/selection.js";
-import {
-  button,
-  empty,
-  filter,
-  heading,
-  link,
-  name,
-  notice,
-  prose,
-  rowButton,
-  section,
-  state,
-  table,
-  when,
-} from "../parts/widgets.js";
+import { button, empty, filter, heading, link, name, notice, prose, rowButton, section, state, when } from "../parts/widgets.js";
 
 /** With the racks above them, more rows would make the page slow. */
 const ROWS = 40;
@@ -140,7 +126,7 @@ function reboots(rounds) {
         apply: () => write("POST", path`reboots/${round}/${verb.toLowerCase()}`),
       }),
     );
-  const list = table(rounds, {
+  const list = sortable("rounds", rounds, {
     Round: (one) => one.round,
     State: (one) => state(one.paused ? `paused: ${one.paused}` : one.state, one.paused ? "bad" : "fair"),
     "Done#": (one) => one.done,
@@ -154,7 +140,7 @@ function reboots(rounds) {
 }
 
 function unknown(discovered) {
-  const list = table(discovered, {
+  const list = sortable("discovered", discovered, {
     "MAC address": (one) => one.mac,
     Serial: (one) => name(one.serial),
     "First seen?": (one) => when(one.since),

@@ -10,7 +10,7 @@ import { changeList, checkUnchanged, overwriteWarning, reviewManifest } from "..
 import { copyable } from "../parts/copy.js";
 import { ask } from "../parts/dialog.js";
 import { AREAS, readWhy, revertButton, why } from "../parts/events.js";
-import { numeric, sortable } from "../parts/list.js";
+import { numeric, pageQuery, sortable, sortablePage } from "../parts/list.js";
 import {
   button,
   columns,
@@ -21,7 +21,6 @@ import {
   link,
   name,
   notice,
-  pager,
   prose,
   quiet,
   rowButton,
@@ -32,7 +31,6 @@ import {
 } from "../parts/widgets.js";
 import { absent } from "./timeline.js";
 
-const ROWS = 40;
 const TYPES = ["A", "AAAA", "CNAME", "MX", "TXT", "SRV", "NS", "PTR", "CAA"];
 
 const serving = ({ serving, instances }) =>
@@ -145,14 +143,14 @@ export const zone = {
   title: ({ name }) => name,
   topic: ({ name }) => ({ object: `zone/${name}` }),
 
-  async load({ name, query: { cursor, q } }) {
+  async load({ name, query: { q } }) {
     const [zone, story] = await Promise.all([optional(read(path`zones/${name}`)), readWhy(`zone/${name}`, 5)]);
     return {
       zone,
       story,
       records:
         zone &&
-        (await read(path`zones/${name}/records`, { cursor, limit: ROWS, ...(q === "@" ? { host: q } : { contains: q }) })),
+        (await read(path`zones/${name}/records`, { ...pageQuery(Boolean(q)), ...(q === "@" ? { host: q } : { contains: q }) })),
     };
   },
 
@@ -182,14 +180,15 @@ export const zone = {
         [
           section(
             "Records",
-            [
-              table(records.items, {
+            sortablePage(
+              records,
+              {
                 ...recordCells,
                 Name: (set) => name(set.name.slice(0, -zone.name.length - 2) || "@"),
                 actions: may && change,
-              }),
-              pager(records.next),
-            ],
+              },
+              at.query.q ? "No records match the filter." : "No records yet.",
+            ),
             filter("q", "Filter by name or data"),
           ),
           why(`zone/${zone.name}`, story),
@@ -282,7 +281,7 @@ export const service = {
     return {
       service,
       story,
-      instances: service && (await read(path`services/${name}/instances`, { cursor: at.query.cursor, limit: ROWS })),
+      instances: service && (await read(path`services/${name}/instances`, pageQuery())),
     };
   },
 
@@ -298,17 +297,13 @@ export const service = {
         ask({ title: `${verb} ${instance}`, about, verb, done: `${verb}d ${instance}`, apply }),
       );
     }
-    const list = table(instances.items, {
+    const list = sortablePage(instances, {
       Instance: (one) => name(one.instance),
       State: (one) => (one.maintenance ? state("maintenance", "fair") : state(one.health, one.serving ? "well" : "bad")),
       Address: (one) => copyable(`${one.spec.address}:${one.spec.port}`),
       "Tags?": (one) => one.spec.tags?.join(", "),
       actions: mayWrite("service", service.name) && maintain,
     });
-    return [
-      heading(name(service.name), serving(service)),
-      section("Instances", [list, pager(instances.next)]),
-      why(`service/${service.name}`, story),
-    ];
+    return [heading(name(service.name), serving(service)), section("Instances", list), why(`service/${service.name}`, story)];
   },
 };

@@ -153,6 +153,8 @@ export const nodes = page({
       ),
     ];
   },
+
+  fixes: { add_agent: addAgent },
 });
 
 export function addAgent() {

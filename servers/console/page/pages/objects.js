@@ -28,8 +28,8 @@ export const objects = {
 
   view({ storages, files }) {
     const fileCells = {
-      "Size#": (file) => size(file.size),
-      "Revision#?": (file) => number(file.modified),
+      "Size#": numeric((file) => file.size, size),
+      "Revision#?": numeric((file) => file.modified, number),
       actions: (file) => [
         !past() && rowButton("Download", file.name, () => get(file)),
         mayWrite("file", file.name) && rowButton("Remove", file.name, () => remove(file)),

@@ -88,6 +88,8 @@ export const pool = page({
       ),
     ];
   },
+
+  fixes: { scale: ([pool]) => pool && scale(pool) },
 });
 
 /** @param {Pool} pool */

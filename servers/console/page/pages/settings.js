@@ -60,6 +60,13 @@ export const settings = {
       why("settings", story),
     ];
   },
+
+  fixes: {
+    edit({ site }, { query }) {
+      const setting = site.settings.find(({ name }) => name === query.q);
+      if (setting) change(setting);
+    },
+  },
 };
 
 /** Without the targets of Markdown's links, which are pages of the manual. */

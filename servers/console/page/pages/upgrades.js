@@ -1,7 +1,7 @@
 // The last upgrade of Onward itself, node by node.
 
 import { h } from "../core/dom.js";
-import { call, change, find } from "../core/endpoints.js";
+import { call, change, get } from "../core/endpoints.js";
 import { page } from "../core/page.js";
 import { mayWrite } from "../core/session.js";
 import { words } from "../core/words.js";
@@ -25,9 +25,12 @@ export const upgrades = page({
   topic: () => ({ area: "system" }),
   everyMs: 5000,
 
-  load: () => Promise.all([find("/v1/cluster/upgrade"), call("get", "/v1/cluster")]),
+  async load() {
+    const [last, cluster] = await Promise.all([get("/v1/cluster/upgrade", { optional: true }), call("get", "/v1/cluster")]);
+    return { upgrade: last.phase ? last : null, cluster };
+  },
 
-  view([upgrade, { feature_level, feature_level_max, members }]) {
+  view({ upgrade, cluster: { feature_level, feature_level_max, members } }) {
     const levels = members.map((member) => `server ${member.id}: ${member.feature_level_max ?? "unknown"}`);
     const isUniform = members.every((member) => (member.feature_level_max ?? feature_level_max) === feature_level_max);
     return [
@@ -41,6 +44,8 @@ export const upgrades = page({
       section("Start an upgrade", h("p", "Run ", copyableCode(COMMAND), " with the file or URL of a signed release.")),
     ];
   },
+
+  fixes: { resume: ({ upgrade }) => upgrade && resume(upgrade) },
 });
 
 /** @param {Schemas["Upgrade"]} upgrade */
@@ -75,31 +80,39 @@ function details(upgrade) {
   ];
 }
 
+/**
+ * @param {Schemas["Upgrade"]} upgrade
+ * @param {string} verb
+ * @param {"resume" | "confirm" | "rollback"} step
+ * @param {Omit<Form, "title">} form
+ */
+const proceed = ({ version }, verb, step, form) =>
+  ask({ title: `${verb}: upgrade to ${version}`, verb, apply: () => change("post", `/v1/cluster/upgrade/${step}`), ...form });
+
 /** @param {Schemas["Upgrade"]} upgrade */
-function actions({ phase, version }) {
-  /**
-   * @param {string} verb
-   * @param {"resume" | "confirm" | "rollback"} step
-   * @param {Omit<Form, "title">} form
-   */
-  const action = (verb, step, form) =>
-    button(verb, () =>
-      ask({ title: `${verb}: upgrade to ${version}`, verb, apply: () => change("post", `/v1/cluster/upgrade/${step}`), ...form }),
-    );
+const resume = (upgrade) =>
+  proceed(upgrade, "Resume", "resume", { about: "Retries what failed, and continues the upgrade.", done: "Upgrade resumed" });
+
+/** @param {Schemas["Upgrade"]} upgrade */
+function actions(upgrade) {
+  const { phase } = upgrade;
   return [
-    phase === "failed" &&
-      action("Resume", "resume", { about: "Retries the failed node, and continues with the others.", done: "Upgrade resumed" }),
+    phase === "failed" && button("Resume", () => resume(upgrade)),
     phase === "upgraded" &&
-      action("Confirm", "confirm", {
-        about: "Raises the feature level. After that, the upgrade cannot be rolled back.",
-        danger: true,
-        done: "Upgrade confirmed",
-      }),
+      button("Confirm", () =>
+        proceed(upgrade, "Confirm", "confirm", {
+          about: "Raises the feature level. After that, the upgrade cannot be rolled back.",
+          danger: true,
+          done: "Upgrade confirmed",
+        }),
+      ),
     ["upgrading", "upgraded", "failed"].includes(phase) &&
-      action("Roll back", "rollback", {
-        about: "Restarts every upgraded node with its previous release.",
-        danger: true,
-        done: "Rollback of the upgrade started",
-      }),
+      button("Roll back", () =>
+        proceed(upgrade, "Roll back", "rollback", {
+          about: "Restarts every upgraded node with its previous release.",
+          danger: true,
+          done: "Rollback of the upgrade started",
+        }),
+      ),
   ];
 }

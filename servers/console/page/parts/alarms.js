@@ -57,19 +57,31 @@ export function silence(target) {
   });
 }
 
-/** @param {Schemas["ActiveAlarm"]} alarm */
-function fixLink({ fix, page }) {
-  const [kind, name = kind] = page.split(/\/(.*)/s);
-  const isPermitted = ["app", "machine", "storage"].includes(kind) ? mayWrite(kind, name) : mayWrite("cluster");
-  return (
-    fix && isPermitted && h("a.button", { href: to(page, { do: fix.action }), "aria-label": `${fix.title}: ${name}` }, fix.title)
-  );
+/** @param {string} page The page that offers a fix. */
+function mayFix(page) {
+  const [kind, name] = page.split(/\/(.*)/s);
+  if (["app", "machine", "storage"].includes(kind)) return mayWrite(kind, name);
+  return mayWrite({ setting: "settings", backups: "settings", access: "token" }[kind] ?? "cluster");
+}
+
+/**
+ * The fix, and the manual. Users who may not apply the fix get only the manual.
+ * @param {Schemas["ActiveAlarm"]} alarm
+ * @returns {[View, View]}
+ */
+function links({ fix, manual, silence_target: target }) {
+  const help = { href: `manual/${manual}`, target: "_blank" };
+  const label = { "aria-label": `${fix.title}: ${target.replace(/^\w+\//, "")}` };
+  if (!fix.page) return [h("a.button", { ...help, ...label }, fix.title), null];
+  const href = to(fix.page, { do: fix.action });
+  return [!past() && mayFix(fix.page) && h("a.button", { href, ...label }, fix.title), h("a", help, "Help")];
 }
 
 /** @param {Schemas["ActiveAlarm"]} alarm */
 function row(alarm) {
   const { silence: silenced, silence_target: target } = alarm;
   const tone = silenced ? "idle" : alarm.severity === "critical" ? "bad" : "fair";
+  const [fix, help] = links(alarm);
   // The link replaces the advice to look with the CLI.
   const text = alarm.text.replace(/([:;] see| \(see) `onward [^`]*`\)?$/, "");
   const command = text === alarm.text && alarm.command;
@@ -85,14 +97,14 @@ function row(alarm) {
       command && copyButton(command),
       silenced && quiet(" Silence ends ", when(silenced.until), silenced.reason && `: ${silenced.reason}`),
     ),
-    alarm.since ? when(alarm.since) : quiet("new"),
+    when(alarm.since),
     h(
       "span.actions",
-      fixLink(alarm),
+      fix,
       !silenced &&
         maySilence(target) &&
         button("Silence", () => silence(target), { class: "plain", "aria-label": `Silence ${target}` }),
-      h("a", { href: `manual/${alarm.manual}`, target: "_blank" }, "Help"),
+      help,
     ),
   );
 }

@@ -3,7 +3,7 @@
 
 import { Problem, send, write } from "../core/api.js";
 import { h } from "../core/dom.js";
-import { count, number, shortened } from "../core/words.js";
+import { count, number, routeText, shortened } from "../core/words.js";
 import { ask } from "./dialog.js";
 import { empty, name, notice, prose, quiet } from "./widgets.js";
 
@@ -36,7 +36,13 @@ export function veiled(fields = []) {
   return fields.flatMap(expanded).map((one) => (VARIABLES.test(one.field) ? hide(one) : one));
 }
 
-const text = (value) => (typeof value === "string" ? value : JSON.stringify(value));
+const isRoute = (value) => value?.host && Object.keys(value).every((key) => ["host", "path"].includes(key));
+
+function text(value) {
+  if (typeof value === "string") return value;
+  const isRoutes = Array.isArray(value) && value.length > 0 && value.every(isRoute);
+  return isRoutes ? value.map(routeText).join(", ") : JSON.stringify(value);
+}
 
 const splitLines = (text) => text.replace(/(\r\n|\r|\n)$/, "").split(/\r\n|\r|\n/);
 

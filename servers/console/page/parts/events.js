@@ -7,7 +7,7 @@ import { here, past, to } from "../core/place.js";
 import { mayRevert } from "../core/session.js";
 import { actor, commit, number, shortened, size, words } from "../core/words.js";
 import { bringBack } from "./changes.js";
-import { button, empty, link, name, quiet, section, when } from "./widgets.js";
+import { button, empty, link, name, prose, quiet, section, when } from "./widgets.js";
 
 /** The areas of the journal, by the part of the console that shows them. */
 export const AREAS = {
@@ -31,6 +31,9 @@ export const AREAS = {
   settings: ["settings", "system"],
   alarms: ["alarms"],
 };
+
+/** The areas whose reasons Onward writes, with names between backticks. */
+const ONWARD_REASONS = ["apps", "rollouts"];
 
 const NAMED = { boot_templates: "boot_template", secrets: "secret", files: "file", assets: "asset" };
 
@@ -86,6 +89,7 @@ const SENTENCES = {
   "apps.addon": (e) => `add-on ${e.addon}: ${e.step}${because(e.reason)}`,
   "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `backup ${e.step}`}${because(e.reason)}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,
+  "apps.agent_token_ended": () => "a join token was used, revoked or has expired",
   "apps.node_pool": (e) => `node pool ${e.pool}: ${words(e.step)}${because(e.detail)}`,
   "address_plan.plan_set": () => "address plan set",
   "boot_templates.template_set": (e) => `set for ${e.selector || "all machines"}`,
@@ -157,7 +161,7 @@ function what({ events, events_total = events.length }, isOfOne) {
   const more = events_total - events.length + others.length;
   return [
     about && [quiet(`${about[0] === "kv" ? "key" : words(about[0])} `), link(...about), " "],
-    name(told.join("; ")),
+    name(ONWARD_REASONS.includes(first.area) ? prose(told.join("; ")) : told.join("; ")),
     more > 0 && quiet(` and ${number(more)} more`),
   ];
 }

@@ -1,10 +1,13 @@
-// A table that sorts and pages a list that the page has whole. The address holds the order and the position.
+// Tables that sort and page a list. The address holds the order and the position.
 
 import { h } from "../core/dom.js";
 import { here, place } from "../core/place.js";
-import { paged, table } from "./widgets.js";
+import { number } from "../core/words.js";
+import { notice, paged, pager, table } from "./widgets.js";
 
 const ROWS = 40;
+/** The most items that the API returns in one response. */
+const SORTED_MAX = 5000;
 const collator = new Intl.Collator("en", { numeric: true });
 
 /**
@@ -55,12 +58,39 @@ export function sortable(key, items, columns, nothing, rows = ROWS) {
   /** @param {string} title */
   function header(title) {
     const isChosen = title === chosen;
-    const href = here({ [parameter]: isChosen && !isDescending ? `-${title}` : title, [key]: null });
+    const href = here({ [parameter]: isChosen && !isDescending ? `-${title}` : title, [key]: null, cursor: null });
     return [{ "aria-sort": isChosen && (isDescending ? "descending" : "ascending") }, h("a", { href }, title)];
   }
   /** @param {T[]} some */
   const draw = (some) => table(some, Object.fromEntries(cells), nothing, items.length > 1 && header);
   return paged(key, column ? sorted(items, column, isDescending ? -1 : 1) : items, draw, rows);
+}
+
+/**
+ * The query for a list that the server pages by name. Any other order requires the whole list.
+ * @param {boolean} [isWhole] For a request that has no next page.
+ */
+export function pageQuery(isWhole = false) {
+  const { row_by: order, cursor } = place().query;
+  return order || isWhole ? { limit: SORTED_MAX } : { cursor, limit: ROWS };
+}
+
+/**
+ * Draws the response to `pageQuery`.
+ * @template T
+ * @param {{ items: T[], next?: string | null }} page
+ * @param {Record<string, Column<T>>} columns
+ * @param {string} [nothing]
+ * @returns {View}
+ */
+export function sortablePage({ items, next }, columns, nothing) {
+  if (!place().query.row_by || !next) return [sortable("row", items, columns, nothing), pager(next)];
+  return notice(
+    "fair",
+    `This list has more than ${number(SORTED_MAX)} entries, which is too many to sort. Filter it, or `,
+    h("a", { href: here({ row_by: null, row: null }) }, "list it by name"),
+    ".",
+  );
 }
 
 /**

@@ -1,7 +1,7 @@
 // What people recognize a deploy by.
 
 import { h } from "../../core/dom.js";
-import { commit } from "../../core/words.js";
+import { actor, commit, shortened } from "../../core/words.js";
 import { name, quiet } from "../../parts/widgets.js";
 
 /**
@@ -14,3 +14,13 @@ export const describeCommit = (deploy) => [
   deploy.subject && [" ", name(deploy.subject)],
   deploy.author && quiet(" by ", name(deploy.author)),
 ];
+
+/**
+ * The commit, unless the deploy changed only the configuration.
+ * @param {Schemas["DeploySummary"]} deploy
+ * @returns {View}
+ */
+export function describeChange(deploy) {
+  if (!deploy.changed?.length) return describeCommit(deploy);
+  return ["Configuration: ", name(shortened(deploy.changed.join(", "), 100)), quiet(" by ", name(actor(deploy.requested_by)))];
+}

@@ -3,8 +3,10 @@
 import { pause } from "../../core/api.js";
 import { h } from "../../core/dom.js";
 import { change, find, get } from "../../core/endpoints.js";
+import { to } from "../../core/place.js";
 import { moment, size } from "../../core/words.js";
 import { ask } from "../../parts/dialog.js";
+import { readWhy } from "../../parts/events.js";
 import { numeric, sortable } from "../../parts/list.js";
 import { button, code, link, notice, prose, rowButton, section, state, when } from "../../parts/widgets.js";
 import { release, reviewDeploy } from "./rollouts.js";
@@ -12,7 +14,23 @@ import { release, reviewDeploy } from "./rollouts.js";
 /** @import { Tab } from "./index.js" */
 /** @typedef {{ name: string, title: string, owner: string }} Holder The app that has the data, and the one that uses it. */
 
-const CREATE_MS = 600_000;
+/** The leader selects a server within seconds. */
+const ASSIGN_MS = 30_000;
+
+/** @param {Schemas["Addon"]} addon */
+const isRepairable = ({ failure, state }) => Boolean(failure) && state !== "removing";
+
+/**
+ * When the last restore of an app's data finished, if that is among its recent events.
+ * @param {string} app
+ * @returns {Promise<string | undefined>}
+ */
+async function restoredAt(app) {
+  const story = await readWhy(`app/${app}`, 30).catch(() => null);
+  /** @param {{ event: string, step?: string }} event */
+  const isRestore = ({ event, step }) => event === "backups" && step === "resumed";
+  return story?.items.find((/** @type {{ events: { event: string }[] }} */ entry) => entry.events.some(isRestore))?.at;
+}
 
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
@@ -21,6 +39,9 @@ export async function dataTab({ app, may }) {
   const holders = [{ name: app.name, title: "app data", owner: app.name }];
   for (const { service_app: name, addon } of addons) if (name) holders.push({ name, title: addon, owner: app.name });
   const backups = await Promise.all(holders.map(({ name }) => find("/v1/apps/{app}/backups", { app: name })));
+  const restores = await Promise.all(
+    holders.map(({ name }, index) => (backups[index]?.backups.length ? restoredAt(name) : undefined)),
+  );
   /** @type {Record<string, Column<Schemas["Addon"]>>} */
   const cells = {
     "Add-on": (one) => (one.service_app ? link("app", one.service_app, one.addon) : one.addon),
@@ -28,13 +49,18 @@ export async function dataTab({ app, may }) {
       one.failure ? state(prose(one.failure.split("\n")[0]), "bad") : state(one.state, one.state === "ready" ? "well" : "fair"),
     "Server?": (one) => (one.external ? "external" : "managed"),
     "Variables?": (one) => code(one.variables.join(" ")),
-    actions: may && ((one) => rowButton("Remove", one.addon, () => removeAddon(one))),
+    actions:
+      may &&
+      ((one) => [
+        isRepairable(one) && rowButton("Repair", one.addon, () => repair(one)),
+        rowButton("Remove", one.addon, () => removeAddon(one)),
+      ]),
   };
   return () => [
     section("Add-ons", sortable("row", addons, cells, "No add-ons."), may && button("Add add-on", () => addAddon(app, addons))),
     holders.map((holder, index) => {
       const found = backups[index];
-      return found && backupList(holder, found, may && (index > 0 || Boolean(app.data)));
+      return found && backupList(holder, found, may && (index > 0 || Boolean(app.data)), restores[index]);
     }),
   ];
 }
@@ -43,8 +69,9 @@ export async function dataTab({ app, may }) {
  * @param {Holder} holder
  * @param {Schemas["AppBackups"]} backups
  * @param {boolean} canChange
+ * @param {string} [restored] When the last restore finished.
  */
-function backupList(holder, { backups, backing_up, restoring, failure }, canChange) {
+function backupList(holder, { backups, backing_up, restoring, failure }, canChange, restored) {
   /** @type {Record<string, Column<Schemas["AppBackup"]>>} */
   const cells = {
     Backup: (one) => one.backup,
@@ -56,7 +83,7 @@ function backupList(holder, { backups, backing_up, restoring, failure }, canChan
     `Backups: ${holder.title}`,
     [failure && notice("bad", prose(failure)), sortable(`backups_${holder.name}`, backups, cells, "No backups yet.", 10)],
     backing_up && state("backing up", "fair"),
-    restoring && state("restoring", "fair"),
+    restoring ? state("restoring", "fair") : restored && !failure && state(["restored ", when(restored)], "well"),
     canChange && button("Back up now", () => backUp(holder), { "aria-label": `Back up ${holder.name}` }),
   );
 }
@@ -89,19 +116,36 @@ function restore({ name: app, title, owner }, { backup, made_at }) {
 }
 
 /**
- * Creates an add-on and waits until it is ready. One that never got a database is removed again.
+ * Requests an add-on, and waits until it has a server. Without one, the type is probably mistyped, so it is removed again.
  * @param {{ app: string, addon: string }} params
  */
 async function create(params) {
   await change("put", "/v1/apps/{app}/addons/{addon}", params);
-  for (const start = Date.now(); Date.now() - start < CREATE_MS; await pause(500)) {
+  for (const start = Date.now(); Date.now() - start < ASSIGN_MS; await pause(250)) {
     const { addons } = await get("/v1/addons", { app: params.app });
     const { state, failure, database } = addons.find(({ addon }) => addon === params.addon) ?? {};
-    if (failure && !database) await change("delete", "/v1/apps/{app}/addons/{addon}", { ...params, confirm: params.app });
+    if (database) return;
+    if (failure) await change("delete", "/v1/apps/{app}/addons/{addon}", { ...params, confirm: params.app });
     if (failure || !state) throw new Error(`Cannot add ${params.addon}: ${failure ?? "it was removed meanwhile"}`);
-    if (state === "ready") return;
   }
-  throw new Error(`${params.addon} is not ready yet. Once it is, restart the app so that it gets the variables.`);
+}
+
+/** @param {Schemas["Addon"]} addon */
+function repair({ app, addon }) {
+  ask({
+    title: `Repair ${addon} of ${app}`,
+    about: "Runs the add-on's setup again. Its data is kept.",
+    verb: "Repair",
+    done: `Repair of ${addon} started`,
+    apply: () => change("put", "/v1/apps/{app}/addons/{addon}", { app, addon }),
+  });
+}
+
+/** @param {string} app */
+export async function repairFailedAddon(app) {
+  const failed = (await get("/v1/addons", { app })).addons.filter(isRepairable);
+  if (failed.length === 1) repair(failed[0]);
+  else location.replace(to(`app/${app}`, { tab: "data" }));
 }
 
 /**
@@ -119,13 +163,14 @@ function addAddon({ name: app, running, serving }, existing) {
       custom: { label: "Custom type", optional: true, hint: "The name of one of the site's add-on hooks. Overrides the type" },
     },
     verb: "Add",
-    done: (values) => `Added ${typeOf(values)}`,
+    done: (values) => `Creating ${typeOf(values)}`,
     async review(values) {
       const params = { app, addon: typeOf(values) };
       if (existing.some((one) => one.addon === params.addon && !one.failure)) throw new Error(`${app} already has this add-on.`);
       if (!running || !serving.release) {
         return { view: h("p", `Creates ${params.addon}. The next deploy sets its variables.`), apply: () => create(params) };
       }
+      // The rollout waits until the add-on is ready.
       const { view, apply } = await reviewDeploy(app, () => create(params).then(() => release(app)));
       return { view: [h("p", `Creates ${params.addon}, and rolls out ${app} when it is ready.`), view], apply };
     },

@@ -10,7 +10,7 @@ import { ask } from "../../parts/dialog.js";
 import { numeric, sortable } from "../../parts/list.js";
 import { log } from "../../parts/logs.js";
 import { button, empty, facts, name, notice, prose, quiet, rowButton, section, state, when } from "../../parts/widgets.js";
-import { describeCommit } from "./commits.js";
+import { describeChange, describeCommit } from "./commits.js";
 import { rollBack } from "./rollouts.js";
 
 /** @import { Context, Tab } from "./index.js" */
@@ -18,6 +18,15 @@ import { rollBack } from "./rollouts.js";
 const STEPS = ["queued", "fetching", "building", "starting", "checking", "switching", "draining", "done"];
 /** @type {Record<string, Tone>} */
 const ENDS = { done: "well", failed: "bad", superseded: "idle" };
+
+/**
+ * A deploy has no release until its build has succeeded.
+ * @param {Schemas["DeploySummary"]} deploy
+ */
+function titleOf({ kind, release, rollout }) {
+  if (!release) return `Rollout ${rollout}`;
+  return `${kind === "rollback" ? "Rollback to" : "Release"} ${release}`;
+}
 
 /** @type {Tab} */
 export async function deploysTab(context) {
@@ -54,17 +63,14 @@ export function deployList({ app, may }, deploys) {
     deploys,
     {
       Deploy: {
-        show: ({ rollout, kind }) =>
-          h(
-            "a.name.word",
-            { href: to(`app/${app.name}`, { tab: "deploys", rollout }) },
-            `${kind === "rollback" ? "Rollback" : "Deploy"} ${rollout}`,
-          ),
+        show: (one) => [
+          h("a.name.word", { href: to(`app/${app.name}`, { tab: "deploys", rollout: one.rollout }) }, titleOf(one)),
+          one === serving && quiet(" (active)"),
+        ],
         by: ({ rollout }) => rollout,
       },
       Outcome: ({ step }) => state(step === "done" ? "succeeded" : step, ENDS[step] ?? "fair"),
-      Commit: { show: describeCommit, by: (one) => one.subject },
-      "Release?": (one) => one.release && h("span.word", one.release, one === serving && quiet(" (active)")),
+      Change: { show: describeChange, by: (one) => one.subject },
       "Duration#?": numeric((one) => one.duration_ms, duration),
       "Started#?": (one) => when(one.requested_at),
       actions: may && rollBackButton,
@@ -93,7 +99,7 @@ export function progress({ may }, rollout, deploy) {
   }
   const isRetryDue = retry && (past() || Date.parse(retry) > now());
   return section(
-    `Rollout ${rollout.rollout}`,
+    `Rollout ${rollout.rollout}${deploy?.release ? `: ${titleOf(deploy).toLowerCase()}` : ""}`,
     [
       h("ol.progress", steps.map(stepItem)),
       reason &&
@@ -108,6 +114,7 @@ export function progress({ may }, rollout, deploy) {
           copyable(deploy.commit, h("code", commit(deploy.commit))),
           describeCommit({ ...deploy, commit: null }),
         ],
+        Changed: deploy?.changed?.join(", "),
         Requested: [
           `${rollout.what.kind} by `,
           name(actor(rollout.requested_by)),

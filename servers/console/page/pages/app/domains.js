@@ -3,6 +3,7 @@
 import { h } from "../../core/dom.js";
 import { list } from "../../core/endpoints.js";
 import { mayRead } from "../../core/session.js";
+import { routeText } from "../../core/words.js";
 import { copyable } from "../../parts/copy.js";
 import { ask } from "../../parts/dialog.js";
 import { sortable } from "../../parts/list.js";
@@ -12,9 +13,6 @@ import { reviewChange } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
 /** @typedef {Schemas["Route"]} AppRoute */
-
-/** @param {AppRoute} route */
-const routeText = ({ host, path = "/" }) => host + path.replace(/\/$/, "");
 
 /** @type {Tab} */
 export async function domainsTab({ app, urls, may }) {
@@ -38,28 +36,35 @@ export async function domainsTab({ app, urls, may }) {
     section(
       "Domains",
       sortable("row", app.spec.routes ?? [], cells, "No custom domains."),
-      canChange && button("Add domain", () => add(app.name)),
+      canChange && button("Add domain", () => add(app, urls)),
     ),
     section("Addresses", addresses.length ? addresses : empty("The app has no address until it is serving.")),
   ];
 }
 
-/** @param {string} app */
-function add(app) {
+/**
+ * @param {Schemas["App"]} app
+ * @param {string[]} urls
+ */
+function add({ name: app, spec }, urls) {
+  // An app has its default host name only while it has no routes.
+  const defaultHost = urls.map((url) => new URL(url).hostname).find((host) => !spec.routes?.length && host.startsWith(`${app}.`));
   ask({
     title: `Add a domain to ${app}`,
-    about: "The domain's DNS records must point to the ingress.",
+    about: `Point the domain's DNS records at your servers, such as \`${location.hostname}\`, or at a service address.`,
     fields: {
       host: { label: "Domain", hint: "For example, `shop.example.org`" },
       path: { label: "Path prefix", optional: true, hint: "For example, `/api`. Default: all paths" },
+      ...(defaultHost && { keep: { label: `Keep serving ${defaultHost}`, type: "checkbox", value: true } }),
     },
     verb: "Add domain",
     done: ({ host }) => `Added ${host}`,
-    review({ host: typed, path }) {
+    review({ host: typed, path, keep }) {
       // People paste the URL.
       const [host, ...segments] = typed.replace(/^https?:\/\//i, "").split("/");
       const route = { host: host.toLowerCase(), path: path || `/${segments.join("/")}` };
-      return reviewChange(app, ({ routes = [] }) => ({ routes: [...routes, route] }));
+      const kept = keep && routeText(route) !== defaultHost ? [{ host: defaultHost }] : [];
+      return reviewChange(app, ({ routes = [] }) => ({ routes: [...routes, route, ...kept] }));
     },
   });
 }

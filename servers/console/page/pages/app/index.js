@@ -3,7 +3,7 @@
 import { h } from "../../core/dom.js";
 import { change, find, get } from "../../core/endpoints.js";
 import { page } from "../../core/page.js";
-import { go, past, to } from "../../core/place.js";
+import { past, to } from "../../core/place.js";
 import { mayWrite } from "../../core/session.js";
 import { ask } from "../../parts/dialog.js";
 import { readWhy, revertButton, why } from "../../parts/events.js";
@@ -11,10 +11,11 @@ import { commands } from "../../parts/output.js";
 import { button, empty, heading, name, notice } from "../../parts/widgets.js";
 import { condition } from "../apps.js";
 import { absent } from "../timeline.js";
-import { backUp, dataTab } from "./data.js";
+import { backUp, dataTab, repairFailedAddon } from "./data.js";
 import { deploysTab } from "./deploys.js";
 import { domainsTab } from "./domains.js";
-import { jobsTab, logsTab } from "./output.js";
+import { jobsTab, retryFailedTasks, runFailedJob } from "./jobs.js";
+import { logsTab } from "./logs.js";
 import { overviewTab } from "./overview.js";
 import { deploy, redeclare, rollBack, rollOut } from "./rollouts.js";
 import { variablesTab } from "./variables.js";
@@ -58,6 +59,12 @@ const isOffered = (tab) => Object.hasOwn(TABS, tab) && !(past() && ["logs", "she
 
 /** @param {Place} at */
 const tabOf = ({ query: { tab = "" } }) => (isOffered(tab) ? tab : "");
+
+/**
+ * @param {string} tab
+ * @returns {(data: unknown, at: Place) => void}
+ */
+const openTab = (tab) => (_, at) => location.replace(to(`app/${at.name}`, { tab }));
 
 export const app = page({
   section: "apps",
@@ -108,7 +115,12 @@ export const app = page({
     roll_back: ({ context }) => context && rollBack(context.app),
     deploy: ({ context }) => context && deploy(context.app),
     back_up: ({ context }) => context && backUp(context.app),
-    view_logs: (_, { name }) => go(to(`app/${name}`, { tab: "logs" })),
+    repair_addon: (_, { name }) => repairFailedAddon(name),
+    run_job: (_, { name }) => runFailedJob(name),
+    retry_tasks: (_, { name }) => retryFailedTasks(name),
+    view_logs: openTab("logs"),
+    view_backups: openTab("data"),
+    view_domains: openTab("domains"),
   },
 });
 

@@ -335,6 +335,9 @@ pub struct AppState {
     /// The releases that served before the current one, newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub rollback_targets: Vec<u64>,
+    /// If this app runs an add-on, the app that uses the add-on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addon_of: Option<String>,
 }
 
 /// Whether an app needs attention.
