@@ -52,7 +52,8 @@ export function relative(time) {
 
 /** An actor of the event log: `cli:ann@desk` is `ann@desk`, and Onward's own tasks are `Onward`. */
 export function actor(name) {
-  if (/^(applier|raft):/.test(name)) return name === "applier:pushes" ? "git push" : "Onward";
+  if (/^(applier|node):pushes$/.test(name)) return "git push";
+  if (/^(applier|raft):/.test(name)) return "Onward";
   return name
     .replace(/^(cli|token):/, "")
     .replace(/^node:/, "node ")

@@ -69,7 +69,7 @@ function details(upgrade) {
         "row",
         nodes.toSorted((a, b) => rank(a) - rank(b)),
         {
-          Node: (one) => link("node", one.node, one.name),
+          Node: (one) => link("node", one.node, one.kind === "server" ? `server ${one.node}` : one.name),
           "Kind?": (one) => one.kind,
           State: (one) => progress(one.state),
           Error: (one) => one.error && prose(one.error),

@@ -64,24 +64,21 @@ function mayFix(page) {
   return mayWrite({ setting: "settings", backups: "settings", access: "token" }[kind] ?? "cluster");
 }
 
-/**
- * The fix, and the manual. Users who may not apply the fix get only the manual.
- * @param {Schemas["ActiveAlarm"]} alarm
- * @returns {[View, View]}
- */
-function links({ fix, manual, silence_target: target }) {
-  const help = { href: `manual/${manual}`, target: "_blank" };
-  const label = { "aria-label": `${fix.title}: ${target.replace(/^\w+\//, "")}` };
-  if (!fix.page) return [h("a.button", { ...help, ...label }, fix.title), null];
-  const href = to(fix.page, { do: fix.action });
-  return [!past() && mayFix(fix.page) && h("a.button", { href, ...label }, fix.title), h("a", help, "Help")];
+/** @param {Schemas["ActiveAlarm"]} alarm */
+const manualLink = ({ manual }) => ({ href: `manual/${manual}`, target: "_blank" });
+
+/** @param {Schemas["ActiveAlarm"]} alarm */
+function fixLink(alarm) {
+  const { action, title, page } = alarm.fix;
+  if (page && (past() || !mayFix(page))) return null;
+  const target = page ? { href: to(page, { do: action }) } : manualLink(alarm);
+  return h("a.button", { ...target, "aria-label": `${title}: ${alarm.silence_target.replace(/^\w+\//, "")}` }, title);
 }
 
 /** @param {Schemas["ActiveAlarm"]} alarm */
 function row(alarm) {
   const { silence: silenced, silence_target: target } = alarm;
   const tone = silenced ? "idle" : alarm.severity === "critical" ? "bad" : "fair";
-  const [fix, help] = links(alarm);
   // The link replaces the advice to look with the CLI.
   const text = alarm.text.replace(/([:;] see| \(see) `onward [^`]*`\)?$/, "");
   const command = text === alarm.text && alarm.command;
@@ -100,11 +97,11 @@ function row(alarm) {
     when(alarm.since),
     h(
       "span.actions",
-      fix,
+      fixLink(alarm),
       !silenced &&
         maySilence(target) &&
         button("Silence", () => silence(target), { class: "plain", "aria-label": `Silence ${target}` }),
-      help,
+      h("a", manualLink(alarm), "Help"),
     ),
   );
 }

@@ -104,7 +104,10 @@ const SENTENCES = {
   "catalog.maintenance_set": (e) => `${e.instance} ${e.on ? "entered" : "left"} maintenance`,
   "releases.created": (e) => `release ${e.release} created from ${commit(e.commit)}`,
   "rollouts.queued": (e) => `rollout ${e.rollout} queued: ${e.what.kind}`,
+  "rollouts.ready": (e) => `rollout ${e.rollout}: replica ${e.instance} is ready`,
   "rollouts.failed": (e) => `rollout ${e.rollout} failed${e.next_attempt_at ? " and will be retried" : ""}${because(e.reason)}`,
+  "pushes.stored": () => "pushed objects stored",
+  "pushes.noted": () => "branches checked for new commits",
   "pushes.moved": (e) =>
     `${e.ref.replace("refs/heads/", "branch ")} ${e.commit ? `pushed, commit ${commit(e.commit)}` : "deleted"}`,
   "reboots.began": (e) => `reboot started (round ${e.round})`,

@@ -63,10 +63,12 @@ export function deployList({ app, may }, deploys) {
     deploys,
     {
       Deploy: {
-        show: (one) => [
-          h("a.name.word", { href: to(`app/${app.name}`, { tab: "deploys", rollout: one.rollout }) }, titleOf(one)),
-          one === serving && quiet(" (active)"),
-        ],
+        show: (one) =>
+          h(
+            "span.word",
+            h("a.name", { href: to(`app/${app.name}`, { tab: "deploys", rollout: one.rollout }) }, titleOf(one)),
+            one === serving && quiet(" (active)"),
+          ),
         by: ({ rollout }) => rollout,
       },
       Outcome: ({ step }) => state(step === "done" ? "succeeded" : step, ENDS[step] ?? "fair"),
@@ -120,7 +122,7 @@ export function progress({ may }, rollout, deploy) {
           name(actor(rollout.requested_by)),
           ", ",
           when(rollout.requested_at),
-          deploy?.duration_ms != null && `; took ${duration(deploy.duration_ms)}`,
+          deploy?.duration_ms != null && ["; took ", h("span.word", duration(deploy.duration_ms))],
         ],
       }),
     ],

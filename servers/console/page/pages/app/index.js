@@ -32,7 +32,10 @@ import { variablesTab } from "./variables.js";
 
 /** @type {Tab} */
 async function shellTab({ app, may }) {
-  return () => (may && app.serving.active ? commands(app.name) : empty("Commands require write access and a serving replica."));
+  return () =>
+    may && app.serving.active
+      ? [h("p.tools.quiet", "Runs a command in a serving replica, without a TTY."), commands(app.name)]
+      : empty("Commands require write access and a serving replica.");
 }
 
 /** @type {Tab} */
