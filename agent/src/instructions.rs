@@ -55,7 +55,12 @@ impl Instructions {
             Instruction::Status => {
                 let status = AgentStatus {
                     figures: self.host.apps().figures(),
-                    alarms: self.tasks.alarms().into_iter().map(|(_, text)| text).collect(),
+                    alarms: self
+                        .tasks
+                        .all_alarms()
+                        .into_iter()
+                        .map(|(_, text)| text)
+                        .collect(),
                 };
                 respond(&mut stream, Ok(status)).await
             }

@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 
 /// The longest description of an error that is kept, in characters.
 const ERROR_CHARS_MAX: usize = 500;
-const ALARMS_MAX: usize = 3;
+/// The maximum number of a task's alarms that are kept, and that a summary lists.
+const ALARMS_MAX: usize = 500;
+const BRIEF_ALARMS_MAX: usize = 3;
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// All servers and loops of a node.
@@ -37,8 +39,10 @@ struct Now {
     error: Option<(String, Instant)>,
     /// When an error last counted as new.
     news_at: Option<Instant>,
-    /// The topic and the text of each alarm.
-    alarms: Vec<(&'static str, String)>,
+    topic: &'static str,
+    alarms: Vec<String>,
+    /// Includes those beyond `ALARMS_MAX`.
+    alarm_count: usize,
 }
 
 /// The status of a server or loop.
@@ -81,7 +85,9 @@ impl Tasks {
             since: (self.clock)(),
             error: None,
             news_at: None,
+            topic: "",
             alarms: Vec::new(),
+            alarm_count: 0,
         };
         let task = Arc::new(Shared {
             name,
@@ -103,11 +109,35 @@ impl Tasks {
             .collect()
     }
 
-    /// The topic and the text of each alarm that a task has now.
+    /// The topic and the text of the first few alarms of each task.
     pub fn alarms(&self) -> Vec<(&'static str, String)> {
-        let tasks = self.all();
-        let tasks = tasks.iter().filter_map(Weak::upgrade);
-        tasks.flat_map(|task| task.now().alarms.clone()).collect()
+        self.first_alarms(BRIEF_ALARMS_MAX)
+    }
+
+    pub fn all_alarms(&self) -> Vec<(&'static str, String)> {
+        self.first_alarms(ALARMS_MAX)
+    }
+
+    /// One more alarm counts those that a task has beyond `limit`.
+    fn first_alarms(&self, limit: usize) -> Vec<(&'static str, String)> {
+        let mut found = Vec::new();
+        for task in self.all().iter().filter_map(Weak::upgrade) {
+            let now = task.now();
+            found.extend(
+                now.alarms
+                    .iter()
+                    .take(limit)
+                    .map(|text| (now.topic, text.clone())),
+            );
+            if now.alarm_count > limit {
+                let more = now.alarm_count - limit;
+                found.push((
+                    now.topic,
+                    format!("{more} more similar alarms; see `onward alarm list`"),
+                ));
+            }
+        }
+        found
     }
 
     fn all(&self) -> MutexGuard<'_, Vec<Weak<Shared>>> {
@@ -123,13 +153,10 @@ impl Task {
 
     /// Replaces the task's alarms, which `onward status` shows under `topic`; of many, the first few.
     pub fn set_alarms(&self, topic: &'static str, texts: impl ExactSizeIterator<Item = String>) {
-        let more = texts.len().checked_sub(ALARMS_MAX).filter(|more| *more > 0);
-        let more = more.map(|more| format!("{more} more similar alarms; see the server log"));
-        self.0.now().alarms = texts
-            .take(ALARMS_MAX)
-            .chain(more)
-            .map(|text| (topic, text))
-            .collect();
+        let mut now = self.0.now();
+        now.topic = topic;
+        now.alarm_count = texts.len();
+        now.alarms = texts.take(ALARMS_MAX).collect();
     }
 
     /// Records an error. The task's state stays.

@@ -49,6 +49,13 @@ fn a_failed_push_leads_to_a_rollback() {
     assert_eq!(browser.barriers(), Vec::<String>::new());
     browser.run("delete HTMLAnchorElement.prototype.click", &[]);
 
+    clone.try_git(&push);
+    let replaced = cluster.refusal(&["logs", "shop", "--build", "3"]);
+    assert!(
+        replaced.contains("build 4 repeated it") && replaced.contains("compiler missing"),
+        "{replaced}"
+    );
+
     browser.press("Overview");
     browser.press("Roll back: shop");
     browser.shows("Release 2 keeps serving");
@@ -101,6 +108,16 @@ fn an_add_on_reaches_the_running_app() {
         "the app has the variable",
         r"return /port=\d+/.test(document.querySelector('.log pre')?.innerText)",
     );
+
+    eventually("the rollout ends", || {
+        json(&cluster, "app get shop")["serving"]["rollout"].is_null()
+    });
+    cluster.ok(&["app", "set", "shop", "--needs", "postgress", "--no-deploy"]);
+    cluster.refusal(&["deploy", "shop"]);
+    browser.press("Alarms");
+    browser.press("Fix add-on: shop");
+    browser.confirm("Remove");
+    assert!(json(&cluster, "app get shop")["spec"]["needs"].is_null());
     browser.assert_clean();
 }
 

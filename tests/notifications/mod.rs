@@ -101,6 +101,9 @@ fn a_leader_change_repeats_only_the_message_in_flight_and_a_lost_quorum_is_repor
         first["manual"], "guides/troubleshooting.md#quorum-is-lost",
         "{first}"
     );
+    let dead = format!("{}/v1/alarms?target=node/{leader}&limit=0", others[1].http);
+    let dead: Value = cluster.http.get(dead).send().unwrap().json().unwrap();
+    assert_eq!(dead["critical"], 1, "{dead}");
     eventually("its start is fixed", || listed()["since"] == listed()["since"]);
     let _revived = cluster.spawn(others[0], &[]);
     receiver.wait_for("alarm.ended", &survivor, 1);

@@ -40,8 +40,7 @@ impl Action {
 
 /// The action that an alarm implies by its advice. The first match counts.
 #[rustfmt::skip]
-const ACTIONS: [(&str, Action); 17] = [
-    ("`onward node remove ", on("node", "remove", "Remove agent")),
+const ACTIONS: [(&str, Action); 16] = [
     ("`onward object storage pack ", on("storage", "pack", "Pack")),
     ("`onward https renew ", on("certificate", "renew", "Renew")),
     ("`onward channel test ", on("channel", "test", "Send a test")),
@@ -49,7 +48,7 @@ const ACTIONS: [(&str, Action); 17] = [
     ("`onward machine power status ", on("machine", "power_off", "Power off")),
     ("`onward app backups ", on("app", "back_up", "Back up now")),
     ("`onward app restore ", on("app", "view_backups", "View backups")),
-    ("`onward addon list ", on("app", "repair_addon", "Repair add-on")),
+    ("`onward addon list ", on("app", "fix_addon", "Fix add-on")),
     ("`onward job retry ", on("app", "retry_tasks", "Retry tasks")),
     ("`onward logs ", on("app", "run_job", "Run again")),
     (": remove the route", on("app", "view_domains", "Edit domains")),
@@ -64,7 +63,7 @@ const ACTIONS: [(&str, Action); 17] = [
 const PAGES: [(&str, &str, &str); 15] = [
     ("members", "nodes", "troubleshooting.md"),
     ("agents", "nodes", "agents.md#failures"),
-    ("apps", "apps", "debugging-apps.md"),
+    ("apps", "apps", "debugging-apps.md#app-alarms"),
     ("networks", "networks", "networks.md#check-usage-and-conflicts"),
     ("dhcp", "networks", "dhcp.md#pools-and-leases"),
     ("zones", "names", "zone-transfers.md"),
@@ -81,19 +80,24 @@ const PAGES: [(&str, &str, &str); 15] = [
 
 /// More specific sections of the manual, by topic and wording. The first match counts.
 #[rustfmt::skip]
-const SECTIONS: [(&str, &str, &str); 21] = [
+const SECTIONS: [(&str, &str, &str); 26] = [
     ("members", "upgrade", "upgrade.md"),
     ("members", "observer", "standby-site.md#monitor-the-lag"),
     ("members", "no quorum", "troubleshooting.md#quorum-is-lost"),
-    ("members", "has not responded", "troubleshooting.md#a-server-is-down"),
+    ("members", "respond", "troubleshooting.md#a-server-is-down"),
     ("members", "disk", "troubleshooting.md#disk-nearly-full"),
     ("members", "different data", "troubleshooting.md#diverged-state"),
     ("agents", "node pool `", "node-pools.md#failures"),
     ("agents", "Kubernetes cluster `", "kubernetes.md#failures-and-maintenance"),
+    ("agents", "listens on all addresses", "debugging-apps.md#app-alarms"),
+    ("agents", "the container runtime's disk", "debugging-apps.md#app-alarms"),
+    ("apps", "`onward app failures ", "debugging-apps.md#failed-deploys-and-crashes"),
+    ("apps", "deploy of app", "debugging-apps.md#failed-deploys-and-crashes"),
+    ("apps", "`onward app backups ", "app-data.md#failed-backups-and-quotas"),
     ("apps", "post-deploy hook", "deploy-hooks.md"),
     ("apps", "`onward node list`", "scheduling.md#pending-replicas"),
     ("apps", "which is lost or removed", "agents.md#failures"),
-    ("apps", "which stores its data", "app-data.md"),
+    ("apps", "which stores its data", "app-data.md#recover-from-a-server-failure"),
     ("apps", "add-on `", "addons.md"),
     ("apps", "job `", "jobs.md"),
     ("networks", "`onward network address list`", "service-addresses.md"),
@@ -177,17 +181,11 @@ mod tests {
     #[test]
     fn an_action_applies_only_to_its_kind_of_object() {
         assert_eq!(
-            fix_of(
-                "agents",
-                "agent 7 (a) is unreachable; remove it with `onward node remove 7`"
-            ),
-            "remove node/7"
+            fix_of("apps", "job `j` of app `a` failed: see `onward logs a --run 1`"),
+            "run_job app/a"
         );
         assert_eq!(
-            fix_of(
-                "agents",
-                "node pool `p` cannot terminate `m` yet: run `onward node remove m`"
-            ),
+            fix_of("agents", "node pool `p`: see `onward logs a`"),
             "read_manual guides/node-pools.md#failures"
         );
         assert_eq!(

@@ -11,6 +11,8 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Fault, Millis, NodeId, View, teams};
 use std::collections::{BTreeMap, BTreeSet};
 
+const UNRESPONSIVE: &str = "unresponsive";
+
 pub(super) struct Surveyed {
     pub alarm: Alarm,
     pub action: Option<Action>,
@@ -47,6 +49,8 @@ impl Live {
                     // The notification comes from each server, so it names that server.
                     found.object = node.map(|node| format!("node/{node}"));
                     found.problem = Some("quorum".to_owned());
+                } else if found.text.contains(" has not responded for ") {
+                    found.problem = Some(UNRESPONSIVE.to_owned());
                 }
                 // Whichever server leads knows these.
                 node = None;
@@ -57,11 +61,26 @@ impl Live {
             }
             findings.push((node, found));
         }
+        let status = app.dependencies.cluster.status();
+        // Normally the leader reports these servers.
+        if !status.healthy && !app.dependencies.cluster.is_observer() {
+            for node in &reports.unresponsive {
+                let mut found = Finding::new(
+                    "members",
+                    Severity::Critical,
+                    format!("node {node} is not responding"),
+                );
+                found.problem = Some(UNRESPONSIVE.to_owned());
+                if findings.iter().all(|(_, other)| other.id() != found.id()) {
+                    findings.push((None, found));
+                }
+            }
+        }
         let tokens = endings::alarm_for_all_tokens(app);
         findings.extend(tokens.map(|text| (None, Finding::new("access", Severity::Warning, text))));
         Live {
             findings,
-            members: app.dependencies.cluster.status().members,
+            members: status.members,
             unresponsive: reports.unresponsive.into_iter().map(NodeId).collect(),
             first_seen: app.dependencies.alarms_seen.clone(),
             is_past: false,

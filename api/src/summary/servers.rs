@@ -11,17 +11,20 @@ use futures::future::join_all;
 use onward_api_client::endpoints::SUMMARY_OF_NODE;
 use onward_node::Role;
 use onward_statemachine::{Millis, NodeId};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long another member may take. One that is well answers at once.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// The maximum number of the servers' alarms that a summary lists for one topic.
+const TOPIC_ALARMS_MAX: usize = 8;
 
 /// What this server knows.
 pub(super) fn own(app: &App) -> OfNode {
     let dependencies = &app.dependencies;
     let mut cluster = dependencies.cluster.status();
     let (node, leads) = (cluster.node.0, cluster.role == Role::Leader);
-    let of_tasks = dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
+    let of_tasks = dependencies.tasks.iter().flat_map(|tasks| tasks.all_alarms());
     let alarms = std::mem::take(&mut cluster.alarms)
         .into_iter()
         .map(|text| Alarm::new("members", text))
@@ -130,9 +133,21 @@ impl Reports {
     }
 
     pub(super) fn add_to(self, summary: &mut Summary) {
-        summary
-            .alarms
-            .extend(self.alarms().into_iter().map(|(_, alarm)| alarm));
+        let all = self.alarms();
+        for topic in BTreeSet::from_iter(all.iter().map(|(_, alarm)| &alarm.topic)) {
+            let mut alarms = all
+                .iter()
+                .map(|(_, alarm)| alarm)
+                .filter(|alarm| alarm.topic == *topic);
+            summary
+                .alarms
+                .extend(alarms.by_ref().take(TOPIC_ALARMS_MAX).cloned());
+            let more = alarms.count();
+            if more > 0 {
+                let text = format!("{more} more alarms: see `onward alarm list {topic}`");
+                summary.alarms.push(Alarm::new(topic, text));
+            }
+        }
         let missing = |node| format!("the certificates of node {node} (the node did not report its status)");
         summary
             .left_out
@@ -171,6 +186,19 @@ mod tests {
             alarms: alarms.collect(),
             notes: Vec::new(),
         }
+    }
+
+    #[test]
+    fn a_summary_abridges_many_alarms() {
+        let reports = Reports::new(of(2, &[("apps", "pending"); 20]), Vec::new());
+        assert_eq!(reports.alarms().len(), 20);
+        let mut summary = Summary::default();
+        reports.add_to(&mut summary);
+        assert_eq!(summary.alarms.len(), 9);
+        assert_eq!(
+            summary.alarms[8].text,
+            "12 more alarms: see `onward alarm list apps`"
+        );
     }
 
     #[test]

@@ -188,8 +188,8 @@ fn table(summary: &Summary, mut lines: Vec<Line>) -> Table {
 fn of_servers(servers: &Servers, now: Time) -> Vec<Line> {
     let number = count(servers.members.len() as u64, "server");
     let members = match servers.leader {
-        Some(leader) => format!("{number}, leader is node {leader}"),
-        None => format!("{number}, no leader"),
+        Some(leader) if servers.healthy => format!("{number}, leader is node {leader}"),
+        _ => format!("{number}, no leader"),
     };
     let disks = servers
         .members

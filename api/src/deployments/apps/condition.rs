@@ -50,26 +50,30 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 pub(crate) fn findings(view: &dyn View, conditions: Vec<Condition>) -> Result<Vec<Finding>, Fault> {
     let waiting = data::list(view)?;
     let mut findings = Vec::new();
-    for Condition { app, trouble, .. } in conditions {
+    for Condition {
+        app, trouble, serves, ..
+    } in conditions
+    {
         let is_waiting = waiting
             .iter()
             .any(|(name, data)| *name == app && data.waiting_since.is_some());
         if let Some(trouble) = trouble.filter(|_| !is_waiting) {
             let serving = instances::serving(view, &app)?.unwrap_or_default();
             let has_earlier_release = serving.good.iter().any(|good| Some(*good) < serving.release);
-            findings.push(finding(&app, trouble, has_earlier_release));
+            findings.push(finding(&app, trouble, serves, has_earlier_release));
         }
     }
     Ok(findings)
 }
 
-fn finding(app: &Name, trouble: Trouble, has_earlier_release: bool) -> Finding {
+fn finding(app: &Name, trouble: Trouble, serves: bool, has_earlier_release: bool) -> Finding {
     let is_failed_deploy = matches!(
         trouble,
         Trouble::DeployFailed { .. } | Trouble::NeverServed { .. }
     );
     let severity = match trouble {
         Trouble::Down { .. } | Trouble::Incomplete { .. } => Severity::Critical,
+        Trouble::NodeLost { .. } if !serves => Severity::Critical,
         _ => Severity::Warning,
     };
     let action = match trouble {
@@ -90,11 +94,11 @@ fn finding(app: &Name, trouble: Trouble, has_earlier_release: bool) -> Finding {
             .to_owned(),
         ),
         action,
-        ..Finding::new("apps", severity, text(app, trouble))
+        ..Finding::new("apps", severity, text(app, trouble, serves))
     }
 }
 
-fn text(app: &Name, trouble: Trouble) -> String {
+fn text(app: &Name, trouble: Trouble, serves: bool) -> String {
     match trouble {
         Trouble::Down { crashes: 0 } => {
             format!("app `{app}` has no serving replicas: see `onward app failures {app}`")
@@ -118,6 +122,9 @@ fn text(app: &Name, trouble: Trouble) -> String {
             let reason = reword_reason(&reason);
             format!("app `{app}`: {reason}; see `onward app failures {app}`")
         }
+        Trouble::NodeLost { node } if !serves => format!(
+            "app `{app}` is down: it ran on agent {node}, which is lost or removed; see `onward rollout list {app}`"
+        ),
         Trouble::NodeLost { node } => format!(
             "app `{app}` has a replica on agent {node}, which is lost or removed: see `onward rollout list {app}`"
         ),
@@ -182,8 +189,20 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_lost_agent_is_critical_only_if_no_other_replica_serves() {
+        let lost = || Trouble::NodeLost {
+            node: onward_statemachine::NodeId(7),
+        };
+        let severity = |serves| finding(&Name("a".to_owned()), lost(), serves, false).severity;
+        assert_eq!(
+            [true, false].map(severity),
+            [Severity::Warning, Severity::Critical]
+        );
+    }
+
     fn alarms_of(conditions: &[Condition]) -> Vec<String> {
-        let alarm = |it: &Condition| Some(finding(&it.app, it.trouble.clone()?, false));
+        let alarm = |it: &Condition| Some(finding(&it.app, it.trouble.clone()?, it.serves, false));
         abridged(&Vec::from_iter(conditions.iter().filter_map(alarm)))
     }
 

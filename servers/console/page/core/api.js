@@ -11,7 +11,12 @@ const ATTEMPTS = 8;
 export class Problem extends Error {
   constructor({ status, code, detail }) {
     // The position in a request means nothing to someone who filled in a form.
-    super(detail?.replace(/^command \d+ of the batch: /, "").replace(/(field `)objects\[0\]\./, "$1"));
+    super(
+      detail
+        ?.replace(/^command \d+ of the batch: /, "")
+        .replace(/^field `objects\[0\]`: /, "")
+        .replace(/(field `)objects\[0\]\./, "$1"),
+    );
     Object.assign(this, { status, code });
   }
 }

@@ -281,7 +281,7 @@ export const service = {
     return {
       service,
       story,
-      instances: service && (await read(path`services/${name}/instances`, pageQuery())),
+      instances: service && (await read(path`services/${name}/instances`, pageQuery(Boolean(at.query.q)))),
     };
   },
 
@@ -297,13 +297,25 @@ export const service = {
         ask({ title: `${verb} ${instance}`, about, verb, done: `${verb}d ${instance}`, apply }),
       );
     }
-    const list = sortablePage(instances, {
-      Instance: (one) => name(one.instance),
-      State: (one) => (one.maintenance ? state("maintenance", "fair") : state(one.health, one.serving ? "well" : "bad")),
-      Address: (one) => copyable(`${one.spec.address}:${one.spec.port}`),
-      "Tags?": (one) => one.spec.tags?.join(", "),
-      actions: mayWrite("service", service.name) && maintain,
-    });
-    return [heading(name(service.name), serving(service)), section("Instances", list), why(`service/${service.name}`, story)];
+    const { q = "" } = at.query;
+    const addressOf = ({ spec }) => `${spec.address}:${spec.port}`;
+    const matches = (one) =>
+      [one.instance, addressOf(one), one.health, ...(one.spec.tags ?? [])].some((text) => text.includes(q));
+    const list = sortablePage(
+      { ...instances, items: instances.items.filter(matches) },
+      {
+        Instance: (one) => name(one.instance),
+        State: (one) => (one.maintenance ? state("maintenance", "fair") : state(one.health, one.serving ? "well" : "bad")),
+        Address: (one) => copyable(addressOf(one)),
+        "Reason?": (one) => one.check_failure && name(one.check_failure),
+        "Tags?": (one) => one.spec.tags?.join(", "),
+        actions: mayWrite("service", service.name) && maintain,
+      },
+    );
+    return [
+      heading(name(service.name), serving(service)),
+      section("Instances", list, filter("q", "Name, address, state or tag")),
+      why(`service/${service.name}`, story),
+    ];
   },
 };

@@ -62,8 +62,6 @@ export const node = page({
       ),
     ];
   },
-
-  fixes: { remove: ({ node }) => node && remove(node) },
 });
 
 /** @param {AppNode} node */

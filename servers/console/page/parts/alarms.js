@@ -69,9 +69,10 @@ const manualLink = ({ manual }) => ({ href: `manual/${manual}`, target: "_blank"
 
 /** @param {Schemas["ActiveAlarm"]} alarm */
 function fixLink(alarm) {
-  const { action, title, page } = alarm.fix;
-  if (page && (past() || !mayFix(page))) return null;
-  const target = page ? { href: to(page, { do: action }) } : manualLink(alarm);
+  const { action, page } = alarm.fix;
+  const isOffered = page && !past() && mayFix(page);
+  const title = isOffered ? alarm.fix.title : "How to fix";
+  const target = isOffered ? { href: to(page, { do: action }) } : manualLink(alarm);
   return h("a.button", { ...target, "aria-label": `${title}: ${alarm.silence_target.replace(/^\w+\//, "")}` }, title);
 }
 

@@ -68,11 +68,11 @@ export function sortable(key, items, columns, nothing, rows = ROWS) {
 
 /**
  * The query for a list that the server pages by name. Any other order requires the whole list.
- * @param {boolean} [isWhole] For a request that has no next page.
+ * @param {boolean} [isFiltered] A filter needs as much of the list as it can get.
  */
-export function pageQuery(isWhole = false) {
+export function pageQuery(isFiltered = false) {
   const { row_by: order, cursor } = place().query;
-  return order || isWhole ? { limit: SORTED_MAX } : { cursor, limit: ROWS };
+  return order ? { limit: SORTED_MAX } : { cursor, limit: isFiltered ? SORTED_MAX : ROWS };
 }
 
 /**

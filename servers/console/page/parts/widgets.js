@@ -97,12 +97,19 @@ export function table(items, cells, nothing = "None.", header) {
   return h("table", h("thead", h("tr", head)), h("tbody", rows));
 }
 
+/** Scrolls back to the start of a list after a click on one of its pager's links. */
+function showTop({ target, currentTarget }) {
+  const top = currentTarget.previousElementSibling?.getBoundingClientRect().top;
+  if (target.href && top < 0) scrollBy(0, top - innerHeight / 4);
+}
+
 /** Draws a part of a list that the page has whole; the parameter `key` of the address says which. */
 export function paged(key, items, draw, length = ROWS) {
   const from = Math.max(0, Math.min(Number(place().query[key]) || 0, items.length - 1));
   const until = Math.min(from + length, items.length);
   const pager = h(
     "p.pager",
+    { onclick: showTop },
     `${number(from + 1)} to ${number(until)} of ${number(items.length)}`,
     from > 0 && h("a", { href: here({ [key]: Math.max(0, from - length) || null }) }, "Previous"),
     until < items.length && h("a", { href: here({ [key]: until }) }, "Next"),
@@ -114,14 +121,17 @@ export function paged(key, items, draw, length = ROWS) {
 export function pager(next, key = "cursor") {
   const isLater = place().query[key];
   const first = isLater && h("a", { href: here({ [key]: null }) }, "First");
-  return (isLater || next) && h("p.pager", first, next && h("a", { href: here({ [key]: next }) }, "Next"));
+  return (isLater || next) && h("p.pager", { onclick: showTop }, first, next && h("a", { href: here({ [key]: next }) }, "Next"));
 }
 
 /** A field that sets a parameter of the address, on Enter. */
 export function filter(key, label, placeholder = label) {
-  const onchange = ({ target }) => go(here({ ...FIRST_PAGE, [key]: target.value.trim() }));
-  const value = place().query[key];
-  return h("input.filter", { key, type: "search", "aria-label": label, placeholder, spellcheck: "false", value, onchange });
+  const pageOf = () => `${place().kind}/${place().name}`;
+  const page = pageOf();
+  // Leaving the page also ends the edit.
+  const onchange = ({ target }) => pageOf() === page && go(here({ ...FIRST_PAGE, [key]: target.value.trim() }));
+  const attributes = { type: "search", "aria-label": label, placeholder, spellcheck: "false" };
+  return h("input.filter", { key: `${page}?${key}`, ...attributes, value: place().query[key], onchange });
 }
 
 /** Links that choose the value of a parameter. */

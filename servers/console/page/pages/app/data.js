@@ -9,7 +9,7 @@ import { ask } from "../../parts/dialog.js";
 import { readWhy } from "../../parts/events.js";
 import { numeric, sortable } from "../../parts/list.js";
 import { button, code, link, notice, prose, rowButton, section, state, when } from "../../parts/widgets.js";
-import { release, reviewDeploy } from "./rollouts.js";
+import { redeclare, release, reviewDeploy } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
 /** @typedef {{ name: string, title: string, owner: string }} Holder The app that has the data, and the one that uses it. */
@@ -141,11 +141,15 @@ function repair({ app, addon }) {
   });
 }
 
-/** @param {string} app */
-export async function repairFailedAddon(app) {
+/**
+ * Without a database, the type is probably mistyped.
+ * @param {string} app
+ */
+export async function fixFailedAddon(app) {
   const failed = (await get("/v1/addons", { app })).addons.filter(isRepairable);
-  if (failed.length === 1) repair(failed[0]);
-  else location.replace(to(`app/${app}`, { tab: "data" }));
+  if (failed.length !== 1) location.replace(to(`app/${app}`, { tab: "data" }));
+  else if (failed[0].database) repair(failed[0]);
+  else removeAddon(failed[0]);
 }
 
 /**
@@ -178,14 +182,24 @@ function addAddon({ name: app, running, serving }, existing) {
 }
 
 /** @param {Schemas["Addon"]} addon */
-function removeAddon({ app, addon }) {
+function removeAddon({ app, addon, database }) {
+  async function apply() {
+    // `needs` protects an add-on's data, and this one has none.
+    if (!database) {
+      const review = await redeclare(app, ({ needs = [] }) => ({ needs: needs.filter((need) => need !== addon) }));
+      if (review.apply) await review.apply();
+    }
+    await change("delete", "/v1/apps/{app}/addons/{addon}", { app, addon, confirm: app });
+  }
   ask({
     title: `Remove ${addon} from ${app}`,
-    about: "Deletes the add-on with its data and backups. This cannot be undone.",
+    about: database
+      ? "Deletes the add-on with its data and backups. This cannot be undone."
+      : "The add-on was never created. This also removes it from the app's `needs`; correct `onward.yaml` if it is listed there.",
     verb: "Remove",
     danger: true,
-    confirm: app,
+    confirm: database ? app : undefined,
     done: `Removing ${addon}`,
-    apply: () => change("delete", "/v1/apps/{app}/addons/{addon}", { app, addon, confirm: app }),
+    apply,
   });
 }

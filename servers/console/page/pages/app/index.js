@@ -11,7 +11,7 @@ import { commands } from "../../parts/output.js";
 import { button, empty, heading, name, notice } from "../../parts/widgets.js";
 import { condition } from "../apps.js";
 import { absent } from "../timeline.js";
-import { backUp, dataTab, repairFailedAddon } from "./data.js";
+import { backUp, dataTab, fixFailedAddon } from "./data.js";
 import { deploysTab } from "./deploys.js";
 import { domainsTab } from "./domains.js";
 import { jobsTab, retryFailedTasks, runFailedJob } from "./jobs.js";
@@ -118,7 +118,7 @@ export const app = page({
     roll_back: ({ context }) => context && rollBack(context.app),
     deploy: ({ context }) => context && deploy(context.app),
     back_up: ({ context }) => context && backUp(context.app),
-    repair_addon: (_, { name }) => repairFailedAddon(name),
+    fix_addon: (_, { name }) => fixFailedAddon(name),
     run_job: (_, { name }) => runFailedJob(name),
     retry_tasks: (_, { name }) => retryFailedTasks(name),
     view_logs: openTab("logs"),

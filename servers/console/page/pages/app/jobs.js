@@ -32,7 +32,10 @@ export async function jobsTab({ app: { name: app }, may }) {
     actions:
       may &&
       ((one) => [
-        Boolean(one.queue?.failed) && rowButton("Retry tasks", one.job, () => retry(app, one)),
+        Boolean(one.queue?.failed) && [
+          rowButton("Retry tasks", one.job, () => retry(app, one)),
+          rowButton("Discard tasks", one.job, () => discard(app, one)),
+        ],
         rowButton("Run", one.job, () => run(app, one)),
       ]),
   };
@@ -68,6 +71,21 @@ function retry(app, { job, queue }) {
 }
 
 /**
+ * @param {string} app
+ * @param {Job} job
+ */
+function discard(app, { job, queue }) {
+  ask({
+    title: `Discard the failed tasks of ${job}`,
+    about: `Removes ${count(queue?.failed ?? 0, "task")} from the queue. This cannot be undone.`,
+    verb: "Discard",
+    danger: true,
+    done: `The failed tasks of ${job} are discarded`,
+    apply: () => change("post", "/v1/apps/{app}/jobs/{job}/cancel", { app, job }, { failed: true }),
+  });
+}
+
+/**
  * An alarm's link names only the app. If several jobs have the problem, the user chooses on their tab.
  * @param {(job: Job) => unknown} hasProblem
  * @param {(app: string, job: Job) => void} fix
@@ -79,6 +97,6 @@ const fixJob = (hasProblem, fix) => async (app) => {
   else location.replace(to(`app/${app}`, { tab: "jobs" }));
 };
 
-export const runFailedJob = fixJob((job) => job.last?.state === "failed", run);
+export const runFailedJob = fixJob((job) => job.schedule && job.last?.state === "failed", run);
 
 export const retryFailedTasks = fixJob((job) => job.queue?.failed, retry);
