@@ -15,6 +15,13 @@ fn answers(cluster: &Cluster, host: &str, text: &str) {
     });
 }
 
+/// A rollout that switches during a review makes the console review again.
+fn wait_for_rollout(cluster: &Cluster) {
+    eventually("the rollout ends", || {
+        json(cluster, "app get shop")["serving"]["rollout"].is_null()
+    });
+}
+
 #[test]
 fn a_failed_push_leads_to_a_rollback() {
     let (cluster, clone) = (Cluster::start(1), Clone::new());
@@ -63,6 +70,7 @@ fn a_failed_push_leads_to_a_rollback() {
     browser.shows("Rollback of shop started");
     browser.press("Alarms");
     browser.shows("No alarms");
+    wait_for_rollout(&cluster);
 
     browser.go("app/shop?tab=deploys");
     browser.press("Roll back to release 1");
@@ -73,9 +81,7 @@ fn a_failed_push_leads_to_a_rollback() {
     );
     browser.confirm("Roll back");
     answers(&cluster, HOST, "one -");
-    eventually("the rollback ends", || {
-        json(&cluster, "app get shop")["serving"]["rollout"].is_null()
-    });
+    wait_for_rollout(&cluster);
     browser.press("Deploy");
     browser.press("Review");
     browser.shows("was rolled back and is skipped");
@@ -109,9 +115,7 @@ fn an_add_on_reaches_the_running_app() {
         r"return /port=\d+/.test(document.querySelector('.log pre')?.innerText)",
     );
 
-    eventually("the rollout ends", || {
-        json(&cluster, "app get shop")["serving"]["rollout"].is_null()
-    });
+    wait_for_rollout(&cluster);
     cluster.ok(&["app", "set", "shop", "--needs", "postgress", "--no-deploy"]);
     cluster.refusal(&["deploy", "shop"]);
     browser.press("Alarms");
@@ -177,6 +181,7 @@ fn variables(cluster: &Cluster, browser: &Browser) {
     browser.press("Review");
     browser.shows("skipped PORT");
     browser.confirm("Apply and roll out");
+    wait_for_rollout(cluster);
     let odd = " a\"\\n ${A} #\nb";
     assert_eq!(stored(), json!({"A": "1", "ODD": odd}));
 
@@ -189,5 +194,6 @@ fn variables(cluster: &Cluster, browser: &Browser) {
     cluster.ok(&["app", "set", "shop", "D=4", "--no-deploy"]);
     browser.press("Review");
     browser.confirm("Apply and roll out");
+    wait_for_rollout(cluster);
     assert_eq!(stored(), json!({"C": "3", "D": "4", "ODD": odd}));
 }

@@ -83,6 +83,7 @@ fn lists_stay_short_and_memory_flat() {
         "machine/SN00001",
         "keys",
         "keys?prefix=site/3/",
+        "keys?prefix=site/3/10&row_by=-Revision",
         "timeline",
         "difference?from=0&area=machines",
     ];
