@@ -145,7 +145,7 @@ fn variables_domains_and_charts() {
     browser.confirm("Add domain");
     answers(&cluster, "other.test", "one -");
     browser.press("Deploys");
-    browser.shows("Configuration: ");
+    browser.shows("Configuration: env.A, env.ODD");
 
     // The charts come from the server, which stores them.
     let requests = "Number(document.querySelector('.chart.requests strong')?.innerText)";

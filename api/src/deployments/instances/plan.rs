@@ -13,6 +13,7 @@ use crate::server::params::query;
 use crate::server::problem::{self, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
 use crate::wire::latest::apps::Spec;
+use crate::wire::manifest::Difference;
 use crate::wire::rollouts::RolloutPlan;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{instances, releases};
@@ -120,7 +121,17 @@ pub(crate) fn reconfigured(
     let after = configuration(view, name, Some(to))?;
     let mut fields = Vec::new();
     compare(String::new(), before.get("spec"), after.get("spec"), &mut fields);
-    Ok(Some(fields.into_iter().map(|it| it.field).collect()))
+    let mut names = Vec::new();
+    for Difference { field, from, to, .. } in fields {
+        // The first variable of an app also adds `env` itself.
+        match from.as_object().or(to.as_object()) {
+            Some(object) if !object.is_empty() => {
+                names.extend(object.keys().map(|key| format!("{field}.{key}")))
+            }
+            _ => names.push(field),
+        }
+    }
+    Ok(Some(names))
 }
 
 /// The configuration that a release runs with; without a release, the declared one.

@@ -1,7 +1,7 @@
 // What people recognize a deploy by.
 
 import { h } from "../../core/dom.js";
-import { actor, commit, shortened } from "../../core/words.js";
+import { commit, shortened } from "../../core/words.js";
 import { name, quiet } from "../../parts/widgets.js";
 
 /**
@@ -22,5 +22,5 @@ export const describeCommit = (deploy) => [
  */
 export function describeChange(deploy) {
   if (!deploy.changed?.length) return describeCommit(deploy);
-  return ["Configuration: ", name(shortened(deploy.changed.join(", "), 100)), quiet(" by ", name(actor(deploy.requested_by)))];
+  return ["Configuration: ", name(shortened(deploy.changed.join(", "), 100))];
 }
