@@ -2,8 +2,8 @@
 
 use super::browser::ENTER;
 use super::{console_of, post};
-use crate::running::{json, told};
-use crate::support::{Cluster, free_ports};
+use crate::running::{Source, declare, json, told};
+use crate::support::{Cluster, eventually, free_ports};
 use serde_json::json;
 
 #[test]
@@ -125,7 +125,7 @@ fn an_alarm_leads_to_its_fix() {
 }
 
 #[test]
-fn an_alarm_opens_the_setting_that_fixes_it() {
+fn alarms_open_the_setting_or_job_that_fixes_them() {
     let cluster = Cluster::start(1);
     told(&cluster, "settings set files.quota_mib=1");
     let url = format!("{}/v1/files/large", cluster.nodes[0].http);
@@ -138,6 +138,23 @@ fn an_alarm_opens_the_setting_that_fixes_it() {
     browser.confirm("Apply");
     browser.press("Alarms");
     browser.shows("No alarms");
+
+    let (job, options) = (
+        "jobs: {convert: {run: 'false'}}",
+        "job_options: {convert: {retries: 0}}",
+    );
+    declare(&cluster, "shop", &["run: exec python3 app.py", job, options]);
+    Source::new().deploy(&cluster, "shop");
+    told(&cluster, "job enqueue shop convert");
+    browser.press("Retry tasks: shop");
+    browser.confirm("Retry");
+    browser.press("Jobs");
+    eventually("the task has failed again", || {
+        json(&cluster, "job list shop")["jobs"][0]["queue"]["failed"] == 1
+    });
+    browser.press("Discard tasks convert");
+    browser.confirm("Discard");
+    browser.shows("0 waiting, 0 running, 0 failed");
 
     browser.press("Backups");
     browser.press("Schedule backups");

@@ -116,6 +116,16 @@ fn an_add_on_reaches_the_running_app() {
     );
 
     wait_for_rollout(&cluster);
+    browser.press("Add-ons and backups");
+    let service = json(&cluster, "addon list shop")["addons"][0]["service_app"].clone();
+    let service = service.as_str().unwrap();
+    browser.press(&format!("Back up {service}"));
+    browser.confirm("Back up");
+    browser.press(&format!("Restore backup 1 of {service}"));
+    browser.fill("Type shop to confirm", "shop");
+    browser.confirm("Restore");
+    browser.shows("restored ");
+
     cluster.ok(&["app", "set", "shop", "--needs", "postgress", "--no-deploy"]);
     cluster.refusal(&["deploy", "shop"]);
     browser.press("Alarms");

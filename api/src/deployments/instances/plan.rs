@@ -126,7 +126,7 @@ pub(crate) fn reconfigured(
         // The first variable of an app also adds `env` itself.
         match from.as_object().or(to.as_object()) {
             Some(object) if !object.is_empty() => {
-                names.extend(object.keys().map(|key| format!("{field}.{key}")))
+                names.extend(object.keys().map(|key| format!("{field}.{key}")));
             }
             _ => names.push(field),
         }

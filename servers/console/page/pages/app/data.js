@@ -182,10 +182,11 @@ function addAddon({ name: app, running, serving }, existing) {
 }
 
 /** @param {Schemas["Addon"]} addon */
-function removeAddon({ app, addon, database }) {
+function removeAddon({ app, addon, database, failure }) {
+  const isEmpty = failure && !database;
   async function apply() {
     // `needs` protects an add-on's data, and this one has none.
-    if (!database) {
+    if (isEmpty) {
       const review = await redeclare(app, ({ needs = [] }) => ({ needs: needs.filter((need) => need !== addon) }));
       if (review.apply) await review.apply();
     }
@@ -193,12 +194,12 @@ function removeAddon({ app, addon, database }) {
   }
   ask({
     title: `Remove ${addon} from ${app}`,
-    about: database
-      ? "Deletes the add-on with its data and backups. This cannot be undone."
-      : "The add-on was never created. This also removes it from the app's `needs`; correct `onward.yaml` if it is listed there.",
+    about: isEmpty
+      ? "The add-on was never created. This also removes it from the app's `needs`; correct `onward.yaml` if it is listed there."
+      : "Deletes the add-on with its data and backups. This cannot be undone.",
     verb: "Remove",
     danger: true,
-    confirm: database ? app : undefined,
+    confirm: isEmpty ? undefined : app,
     done: `Removing ${addon}`,
     apply,
   });
