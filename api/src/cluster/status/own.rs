@@ -52,10 +52,7 @@ pub(super) async fn show(
 fn of_others(status: &Status) -> Vec<String> {
     let others = status.members.iter().filter(|member| member.id != status.node);
     let told = others.flat_map(|member| {
-        let its = member
-            .alarms
-            .iter()
-            .filter(|alarm| !status.alarms.contains(alarm));
+        let its = member.alarms.iter();
         its.map(|alarm| format!("node {}: {alarm}", member.id))
     });
     told.chain(untaken(status)).collect()
