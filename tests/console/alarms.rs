@@ -57,6 +57,12 @@ fn an_alarm_leads_to_its_fix() {
     browser.confirm("End silence");
     browser.press("machine S10 is unhealthy (fan)");
     browser.shows("No boot template matches");
+    browser.run(
+        "navigator.clipboard.writeText = async (text) => { window.copied = text }",
+        &[],
+    );
+    browser.press("Copy S10");
+    browser.until("the serial is copied", "return window.copied === 'S10'");
 
     // A channel that cannot deliver is an alarm too.
     let [closed] = free_ports();
@@ -105,6 +111,28 @@ fn an_alarm_leads_to_its_fix() {
         "return /zz.+www/s.test(document.querySelector('table')?.innerText)",
     );
 
+    // A filter that is left unfinished must not follow the user to the next page.
+    browser.fill("Filter by name or data", "www");
+    browser.go("apps");
+    browser.shows("No apps yet");
+    assert_eq!(browser.run("return location.hash", &[]), "#/apps");
+
+    for (instance, address) in [("a", "10.0.0.1"), ("b", "10.0.0.2")] {
+        told(
+            &cluster,
+            &format!("service register db {instance} --address {address} --port 5432"),
+        );
+    }
+    browser.go("service/db");
+    browser.shows("10.0.0.1:5432");
+    browser.fill("Name, address, state or tag", &format!("0.0.2{ENTER}"));
+    browser.until(
+        "one instance matches",
+        "return [...document.querySelectorAll('tbody bdi')].map((name) => name.innerText).join() === 'b'",
+    );
+
+    // In the filter, `/` would be typed instead of opening the search.
+    browser.go("alarms");
     let url = format!("{}/v1/files/etc/app.json", cluster.nodes[0].http);
     let uploaded = cluster.http.put(url).body("{}").send().unwrap();
     assert!(uploaded.status().is_success());

@@ -117,8 +117,8 @@ impl Git {
         size: &mut TreeSize,
     ) -> Result<(), GitError> {
         let failed = |error| GitError::Io("cannot read Git LFS files".to_owned(), error);
-        let folder = place.to_owned();
-        let pointers = blocking(move || pointers(&folder, &listing))
+        let directory = place.to_owned();
+        let pointers = blocking(move || pointers(&directory, &listing))
             .await
             .map_err(failed)?;
         pointers
@@ -130,8 +130,8 @@ impl Git {
             stores.extend(self.lfs_of(&tree.repository).await?);
         }
         let fill = |pointers: Vec<Pointer>| {
-            let (folder, stores) = (place.to_owned(), stores.clone());
-            blocking(move || fill(&folder, pointers, &stores))
+            let (directory, stores) = (place.to_owned(), stores.clone());
+            blocking(move || fill(&directory, pointers, &stores))
         };
         let missing = fill(pointers.clone()).await.map_err(failed)?;
         let Some(first) = missing.first().map(|pointer| pointer.file.display().to_string()) else {
@@ -189,7 +189,7 @@ impl Git {
             return Ok(());
         }
         let mut command = self.cli.remote(server).await?;
-        // git-lfs would look into a repository on this machine by itself.
+        // Otherwise git-lfs would read a local repository directly.
         let origin = match submodules::is_local(&tree.repository) {
             true => server,
             false => &tree.repository,

@@ -20,9 +20,12 @@ export function folder(page, leaf, cells, nothing) {
     if (item.name == null) return quiet(`${item.name_base64} (base64)`);
     return item.folder ? into(item.name, item.name.slice(inside)) : leaf(item, item.name.slice(inside) || item.name);
   }
-  const ofLeaves = Object.entries(cells).map(([title, cell]) => [title, cell.show ? cell : (item) => !item.folder && cell(item)]);
+  const leafCells = Object.entries(cells).map(([title, cell]) => [
+    title,
+    cell.show ? cell : (item) => !item.folder && cell(item),
+  ]);
   return [
     h("div.tools", h("span.trail", into(null, "Root"), trail), filter("prefix", "Filter by prefix")),
-    sortablePage(page, { Name: name, ...Object.fromEntries(ofLeaves) }, prefix ? "No names match this prefix." : nothing),
+    sortablePage(page, { Name: name, ...Object.fromEntries(leafCells) }, prefix ? "No names match this prefix." : nothing),
   ];
 }
