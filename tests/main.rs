@@ -14,6 +14,7 @@ mod containers;
 mod contract;
 mod copies;
 mod demo;
+mod dependencies;
 mod deployments;
 mod dev;
 mod dhcp;

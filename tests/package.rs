@@ -5,6 +5,7 @@ use crate::self_update::releases::Key;
 use crate::support::alone::{onward, text};
 use crate::support::{ONWARD, Process, TIMEOUT, free_ports, signal};
 use nix::sys::signal::Signal;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -19,11 +20,22 @@ fn run(command: &mut Command) -> String {
     said
 }
 
-/// The package, the tarball and the release of the binary under test.
+/// The package, the tarball and the release, made as on a machine that has never built anything. A stand-in for Cargo
+/// "builds" the binary under test.
 fn make(into: &Path, signing_key: &Path) -> [PathBuf; 3] {
+    let cargo = into.join(".cargo/bin/cargo");
+    std::fs::create_dir_all(into.join(".cargo/bin")).expect("writable");
+    let build = format!(
+        "#!/bin/sh\nmkdir -p \"$CARGO_TARGET_DIR/release\" && ln -s '{ONWARD}' \"$CARGO_TARGET_DIR/release/onward\"\n"
+    );
+    std::fs::write(&cargo, build).expect("writable");
+    std::fs::set_permissions(&cargo, PermissionsExt::from_mode(0o755)).expect("our file");
     let said = run(Command::new("scripts/package")
         .arg(into)
-        .env("ONWARD_BINARY", ONWARD)
+        .env_remove("ONWARD_BINARY")
+        .env("HOME", into)
+        .env("ONWARD_TARGET_DIR", into.join("target"))
+        .env("ROCKSDB_LIB_DIR", into)
         .env("ONWARD_SIGNING_KEY", signing_key)
         .env("DPKG_DEB_COMPRESSOR_TYPE", "gzip")
         .env("DPKG_DEB_COMPRESSOR_LEVEL", "1"));
