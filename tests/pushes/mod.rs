@@ -4,6 +4,7 @@ mod deploy_hooks;
 mod detection;
 mod hooks;
 mod limits;
+mod php;
 mod previews;
 mod reports;
 mod signed_in;

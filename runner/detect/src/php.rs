@@ -56,10 +56,11 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     plan.run = index.map(|index| format!("exec heroku-php-apache2 {}", parent(index)));
     plan.is_server = index.is_some();
     let launcher = format!(
-        "mkdir -p vendor/bin\ncd vendor/bin\nrm -f heroku-php-apache2 heroku-php-nginx onward-router.php\n\
-         {} >onward-router.php\n{} >heroku-php-apache2\n\
+        "mkdir -p vendor/bin\ncd vendor/bin\nrm -f heroku-php-apache2 heroku-php-nginx onward-*.php\n\
+         {} >onward-router.php\n{} >onward-htaccess.php\n{} >heroku-php-apache2\n\
          chmod +x heroku-php-apache2\ncp heroku-php-apache2 heroku-php-nginx",
         print(include_str!("scripts/router.php")),
+        print(include_str!("scripts/htaccess.php")),
         print(include_str!("scripts/heroku-php.sh")),
     );
     plan.install(
@@ -72,8 +73,9 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     if serves_index || source.procfile_contains("heroku-php-") {
         plan.env.insert("PHP_CLI_SERVER_WORKERS", "4");
         plan.notes.push(
-            "The app runs on PHP's built-in web server, which ignores .htaccess and nginx configuration and is not \
-             designed for heavy traffic. To use Apache or PHP-FPM, add a Dockerfile."
+            "The app runs on PHP's built-in web server, which is not designed for heavy traffic. Access rules in \
+             .htaccess are enforced. Its other directives and all nginx or Apache configuration are ignored, so files \
+             that only those protect are public. To use Apache or PHP-FPM, add a Dockerfile."
                 .to_owned(),
         );
     }

@@ -12,4 +12,5 @@ while [ $# -gt 0 ]; do
 done
 case $host in *:*) host="[$host]" ;; esac
 router=$(cd "$(dirname "$0")" && pwd)/onward-router.php
+php "$router" "$root" || exit
 exec php -d display_errors=0 -d log_errors=1 -d expose_php=0 -d variables_order=EGPCS -S "$host:$port" -t "$root" "$router"
