@@ -195,6 +195,46 @@ fn onward_yaml_wins_over_app_set_except_for_variables() {
     assert_eq!(page(&cluster, "shop.test"), "three by hand");
 }
 
+#[test]
+fn a_push_lists_the_fields_that_it_changes_and_a_missing_onward_yaml_changes_none() {
+    let cluster = Cluster::start(1);
+    let manifest = |spec: &str| format!("kind: app\nname: shop\nspec: {spec}\n");
+    let first = manifest("{static: ., routes: [{host: shop.test}], env: {TITLE: hidden}, drain_ms: 0}");
+    let clone = ordinary(&cluster, &[("index.html", "home"), ("onward.yaml", &first)]);
+    let push = |version: &str, expected: &[&str]| {
+        clone.commit(version);
+        let output = clone.git("push onward main");
+        for text in expected {
+            assert!(output.contains(text), "`{text}` is not in: {output}");
+        }
+        assert!(!output.contains("hidden"), "a variable is shown: {output}");
+        json(&cluster, "app get shop")["spec"].clone()
+    };
+    let declared = push(
+        "three",
+        &["set env.TITLE", "set routes: [", "changed drain_ms: 30000 -> 0"],
+    );
+
+    clone.git("mv onward.yaml onward.yml");
+    assert_eq!(
+        push("four", &["onward.yml is ignored", "the file is missing"]),
+        declared
+    );
+    assert_eq!(page(&cluster, "shop.test"), "home");
+    clone.write("onward.yaml", &first.replace("name: shop", "name: shpo"));
+    assert_eq!(
+        push("five", &["the file is ignored", "keeps its configuration"]),
+        declared
+    );
+
+    clone.write("onward.yaml", &manifest("{}"));
+    let reset = push(
+        "six",
+        &["removed env.TITLE", "removed routes (was [", "shop.test"],
+    );
+    assert!(reset["routes"].is_null() && !declared["routes"].is_null());
+}
+
 /// Stand-ins for a language's official image and for a buildpacks builder, which have the same commands.
 const IMAGES: [(&str, &str); 2] = [
     (
@@ -261,7 +301,8 @@ fn with_a_container_runtime_the_site_names_the_base_image_or_the_builder() {
         &cluster,
         "settings set apps.buildpacks_builder=stand-in/builder:1",
     );
-    clone.git("rm -q onward.yaml Procfile index.html");
+    clone.git("rm -q Procfile index.html");
+    clone.write("onward.yaml", "kind: app\nname: shop\nspec: {}\n");
     clone.commit("three");
     clone.git("push onward main");
     assert_eq!(page(&cluster, HOST), "buildpacks 1000");

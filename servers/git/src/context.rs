@@ -19,13 +19,8 @@ pub trait Api: Send + Sync {
     /// Validates a command and proposes it with the node's own rights.
     fn propose_as_node(&self, actor: Actor, command: Command) -> BoxFuture<'_, Result<Revision, String>>;
 
-    /// Merges a commit's `onward.yaml`, if it has one, into an app's declaration. Also returns warnings about the file.
-    fn merge_manifest(
-        &self,
-        app: &Name,
-        stored: &Spec,
-        text: Option<&str>,
-    ) -> Result<(Spec, Vec<String>), String>;
+    /// Merges a commit's `onward.yaml`, if it has one, into an app's declaration.
+    fn merge_manifest(&self, app: &Name, stored: &Spec, text: Option<&str>) -> Result<Merge, String>;
 
     /// The message for a read that failed.
     fn explain(&self, denied: Denied) -> String;
@@ -41,6 +36,14 @@ pub trait Api: Send + Sync {
 
     /// The time that a command proposed now would carry.
     fn now(&self) -> Millis;
+}
+
+/// The result of [`Api::merge_manifest`].
+pub struct Merge {
+    pub spec: Spec,
+    /// One line for each field that changes.
+    pub changes: Vec<String>,
+    pub warnings: Vec<String>,
 }
 
 /// The handles of one authenticated request.

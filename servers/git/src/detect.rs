@@ -268,7 +268,7 @@ mod tests {
         Contents {
             names: names.iter().map(|name| (*name).to_owned()).collect(),
             package_json: package_json.into(),
-            manifest: None,
+            ..Contents::default()
         }
     }
 

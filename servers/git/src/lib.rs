@@ -15,7 +15,7 @@ mod service;
 mod summary;
 mod turns;
 
-pub use context::{Api, Context};
+pub use context::{Api, Context, Merge};
 pub use error::Error;
 pub use repositories::{Repositories, mirror_contents};
 pub use server::{Fetch, Server, advertise_push};

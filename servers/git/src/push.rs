@@ -3,12 +3,12 @@
 //! It goes on when the client leaves. The leader starts the deploys, as for any repository; only those that may refuse the push
 //! are started here, before the ref moves.
 
-use crate::Context;
 use crate::detect::{self, AppKind};
 use crate::packets::{self, Band, FLUSH, Update};
 use crate::progress::{self, Outcome, Sideband};
 use crate::repositories::{Contents, Pack, Received};
 use crate::summary::{Summary, preview_branch, serving_commit};
+use crate::{Context, Merge};
 use futures::Stream;
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
@@ -322,7 +322,7 @@ impl Push {
         if let Some(contents) = contents {
             transcript.review(&self.users(), &refs, &update.reference, &contents)?;
             undo = self
-                .apply_manifest(&refs, &update.reference, contents.manifest, sideband)
+                .apply_manifest(&refs, &update.reference, contents, sideband)
                 .await
                 .map_err(|why| {
                     transcript.warnings.insert(format!("error: {MANIFEST}: {why}"));
@@ -372,7 +372,7 @@ impl Push {
         &self,
         refs: &Refs,
         reference: &str,
-        manifest: Option<Result<String, String>>,
+        contents: Contents,
         sideband: &Sideband,
     ) -> Result<Option<Command>, String> {
         let app = &self.name;
@@ -386,10 +386,19 @@ impl Push {
         }) else {
             return Ok(None);
         };
-        let (spec, warnings) =
-            self.context
-                .api
-                .merge_manifest(app, &row.spec, manifest.transpose()?.as_deref())?;
+        if contents.has_misnamed_manifest {
+            sideband
+                .write_line(&format!(
+                    "warning: onward.yml is ignored; rename it to {MANIFEST}"
+                ))
+                .await;
+        }
+        let text = contents.manifest.transpose()?;
+        let Merge {
+            spec,
+            changes,
+            warnings,
+        } = self.context.api.merge_manifest(app, &row.spec, text.as_deref())?;
         for warning in warnings {
             sideband
                 .write_line(&format!("warning: {MANIFEST}: {warning}"))
@@ -406,6 +415,9 @@ impl Push {
         }
         let applied = self.propose(self.set(&spec, row.modified)).await?;
         sideband.write_line(&format!("{app}: applied {MANIFEST}")).await;
+        for change in changes {
+            sideband.write_line(&format!("{app}:   {change}")).await;
+        }
         // A declaration without a manifest would keep the new one.
         before.repository_manifest.get_or_insert_with(|| "{}".to_owned());
         Ok(Some(self.set(&before, applied)))

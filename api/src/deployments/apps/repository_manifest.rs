@@ -2,12 +2,15 @@
 //!
 //! The merge is three-way: the declaration, the file that was applied last, and the new file. A field that the file sets wins,
 //! and one that it stops setting returns to its default. Variables, secrets and replica counts are different: once somebody has
-//! changed one outside of the file, the file no longer affects it.
+//! changed one outside of the file, the file no longer affects it. A missing or ignored file changes nothing.
 
 use crate::convert::{Convert, ConvertFrom};
+use crate::manifest::compare;
 use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
+use crate::wire::manifest::Difference;
 use onward_api_client::yaml;
+use onward_servers_git::Merge;
 use onward_statemachine::deployments::apps::{self, Name};
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
@@ -21,6 +24,8 @@ const COUNTS: [&str; 2] = ["replicas", "every_node"];
 const NESTED: [&str; 4] = ["processes", "environments", "previews", "push"];
 /// The push determines where the code comes from.
 const SOURCES: [&str; 3] = ["source", "image", "archive"];
+/// Longer values are shortened in the list of changes.
+const VALUE_CHARS_MAX: usize = 100;
 
 /// The fields that the next push resets.
 pub(super) fn owned_fields(spec: &apps::Spec) -> Vec<String> {
@@ -47,22 +52,33 @@ fn last_applied(spec: &apps::Spec) -> Fields {
     serde_json::from_str(json).unwrap_or_default()
 }
 
-/// The declaration after a push whose commit has `text` as its `onward.yaml`, and the warnings about the file.
-pub(crate) fn merge(
-    app: &Name,
-    stored: &apps::Spec,
-    text: Option<&str>,
-) -> Result<(apps::Spec, Vec<String>), String> {
+/// The result of a push whose commit has `text` as its `onward.yaml`.
+pub(crate) fn merge(app: &Name, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
     let mut warnings = Vec::new();
+    let mut last = last_applied(stored);
     let file = match text {
         Some(text) => select(app, text, &mut warnings)?,
-        None => Fields::new(),
+        None => None,
     };
-    let mut last = last_applied(stored);
-    if file.is_empty() && last.is_empty() {
-        return Ok((stored.clone(), warnings));
+    if file.is_none() && !last.is_empty() {
+        let cause = if text.is_some() {
+            ""
+        } else {
+            "the file is missing, so "
+        };
+        warnings.push(format!(
+            "{cause}the app keeps its configuration; to reset the fields that the file had set, \
+             push it with `spec: {{}}`"
+        ));
     }
-    // A deleted or mistyped file must not make the app public.
+    let Some(file) = file.filter(|file| !file.is_empty() || !last.is_empty()) else {
+        return Ok(Merge {
+            spec: stored.clone(),
+            changes: Vec::new(),
+            warnings,
+        });
+    };
+    // A forgotten field must not make the app public.
     if !file.contains_key("auth") && last.remove("auth").is_some() && !stored.auth.is_empty() {
         warnings.push("the app keeps its sign-in rules; to remove them, set `auth: {}`".to_owned());
     }
@@ -78,7 +94,53 @@ pub(crate) fn merge(
         .try_convert()
         .map_err(|invalid: Invalid| invalid.to_string())?;
     merged.repository_manifest = Some(Value::Object(file).to_string());
-    Ok((merged, warnings))
+    Ok(Merge {
+        changes: changes(stored, &merged),
+        spec: merged,
+        warnings,
+    })
+}
+
+/// One line for each field that differs.
+fn changes(before: &apps::Spec, after: &apps::Spec) -> Vec<String> {
+    let [before, after] =
+        [before, after].map(|spec| Value::Object(fields_of(&Spec::convert_from(spec.clone()))));
+    let mut differences = Vec::new();
+    compare(String::new(), Some(&before), Some(&after), &mut differences);
+    differences.iter().flat_map(describe).collect()
+}
+
+/// The values of variables are left out, because the output of a push often ends up in a CI log.
+fn describe(difference: &Difference) -> Vec<String> {
+    let Difference { field, from, to, .. } = difference;
+    // An object that is new or gone as a whole may contain variables, so it is listed field by field.
+    if let Some(fields) = from.as_object().or(to.as_object())
+        && !fields.is_empty()
+    {
+        let empty = Value::Object(Fields::new());
+        let [from, to] = [from, to].map(|side| if side.is_object() { side } else { &empty });
+        let mut inner = Vec::new();
+        compare(field.clone(), Some(from), Some(to), &mut inner);
+        return inner.iter().flat_map(describe).collect();
+    }
+    let is_variable = field
+        .split('.')
+        .any(|name| VARIABLES.as_flattened().contains(&name));
+    let (verb, values) = match (from, to) {
+        (Value::Null, to) => ("set", format!(": {}", shorten(to))),
+        (from, Value::Null) => ("removed", format!(" (was {})", shorten(from))),
+        (from, to) => ("changed", format!(": {} -> {}", shorten(from), shorten(to))),
+    };
+    let values = if is_variable { "" } else { &values };
+    vec![format!("{verb} {field}{values}")]
+}
+
+fn shorten(value: &Value) -> String {
+    let text = value.to_string();
+    match text.char_indices().nth(VALUE_CHARS_MAX) {
+        Some((end, _)) => format!("{}...", &text[..end]),
+        None => text,
+    }
 }
 
 fn fields_of(spec: &Spec) -> Fields {
@@ -88,8 +150,8 @@ fn fields_of(spec: &Spec) -> Fields {
     }
 }
 
-/// The `spec` of the app's document, without its source.
-fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Fields, String> {
+/// The `spec` of the app's document, without its source. `None` if the file declares nothing for the app.
+fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Option<Fields>, String> {
     let documents = yaml::documents(text).map_err(|error| error.to_string())?;
     if documents.iter().any(|document| !document["kind"].is_string()) {
         return Err(format!(
@@ -101,12 +163,10 @@ fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Fields, 
         .into_iter()
         .filter(|document| document["kind"] == "app" && document["name"] == *app.0);
     let Some(Value::Object(mut document)) = own.next() else {
-        if count > 0 {
-            warnings.push(format!(
-                "the file is ignored, because it has no document with `kind: app` and `name: {app}`"
-            ));
-        }
-        return Ok(Fields::new());
+        warnings.push(format!(
+            "the file is ignored, because it has no document with `kind: app` and `name: {app}`"
+        ));
+        return Ok(None);
     };
     if own.next().is_some() {
         return Err(format!("app `{app}` is declared more than once"));
@@ -126,7 +186,10 @@ fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Fields, 
     }
     let mut file = match document.remove("spec") {
         Some(Value::Object(fields)) => fields,
-        None | Some(Value::Null) => Fields::new(),
+        None | Some(Value::Null) => {
+            warnings.push("the file is ignored, because its `spec` is missing or blank".to_owned());
+            return Ok(None);
+        }
         Some(_) => return Err("`spec` must be a map of fields".to_owned()),
     };
     for field in SOURCES {
@@ -139,7 +202,7 @@ fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Fields, 
     file.retain(|_, value| !value.is_null());
     yaml::read::<Spec>(&Value::Object(file.clone()))?;
     stringify_variables(&mut file, "");
-    Ok(file)
+    Ok(Some(file))
 }
 
 /// The stored declaration has `PORT: 80` as text, and the merge compares the two.
@@ -267,7 +330,7 @@ mod tests {
         let text = format!("kind: app\nname: shop\nspec: {spec}\n");
         merge(&Name("shop".to_owned()), stored, Some(&text))
             .expect("a valid file")
-            .0
+            .spec
     }
 
     fn created() -> apps::Spec {
@@ -299,17 +362,29 @@ mod tests {
     }
 
     #[test]
+    fn a_missing_or_ignored_file_changes_nothing() {
+        let stored = push(&created(), "{run: a, env: {A: a}, auth: {/: {mode: hard}}}");
+        for text in [
+            None,
+            Some(""),
+            Some("kind: app\nname: shpo\nspec: {}\n"),
+            Some("kind: app\nname: shop\n"),
+            Some("kind: app\nname: shop\nspec:\n"),
+        ] {
+            let merged = merge(&Name("shop".to_owned()), &stored, text).expect("a valid file");
+            assert_eq!(merged.spec, stored, "{text:?}");
+            assert!(merged.warnings.concat().contains("keeps its configuration"));
+        }
+    }
+
+    #[test]
     fn only_an_explicit_change_removes_sign_in() {
         let protected = push(&created(), "{auth: {/: {mode: hard}, /health: {mode: off}}}");
         assert_eq!(protected.auth.len(), 2);
-        for text in [None, Some("kind: app\nname: shpo\nspec: {}\n")] {
-            let (merged, warnings) = merge(&Name("shop".to_owned()), &protected, text).expect("a valid file");
-            assert_eq!(merged.auth, protected.auth);
-            assert!(
-                warnings.concat().contains("keeps its sign-in rules"),
-                "{warnings:?}"
-            );
-        }
+        let text = "kind: app\nname: shop\nspec: {}\n";
+        let merged = merge(&Name("shop".to_owned()), &protected, Some(text)).expect("a valid file");
+        assert_eq!(merged.spec.auth, protected.auth);
+        assert!(merged.warnings.concat().contains("keeps its sign-in rules"));
         assert!(push(&protected, "{auth: {}}").auth.is_empty());
     }
 
@@ -349,7 +424,8 @@ mod tests {
     #[test]
     fn other_documents_and_sources_are_ignored_with_a_warning() {
         let text = "kind: app\nname: other\nspec: {run: x}\n---\nkind: app\nname: shop\nspec: {image: evil, run: y}\n";
-        let (spec, warnings) = merge(&Name("shop".to_owned()), &created(), Some(text)).expect("a valid file");
+        let Merge { spec, warnings, .. } =
+            merge(&Name("shop".to_owned()), &created(), Some(text)).expect("a valid file");
         assert_eq!(
             (spec.source, spec.run.as_str(), warnings.len()),
             (created().source, "y", 2)

@@ -121,7 +121,7 @@ impl git::Api for App {
         app: &Name,
         stored: &apps::Spec,
         text: Option<&str>,
-    ) -> Result<(apps::Spec, Vec<String>), String> {
+    ) -> Result<git::Merge, String> {
         repository_manifest::merge(app, stored, text)
     }
 

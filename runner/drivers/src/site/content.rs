@@ -344,7 +344,7 @@ fn is_hidden(path: &str) -> bool {
     path.contains('\0')
         || path.split('/').any(is_dotted)
         || rules::FILES.contains(&path.trim_start_matches('/'))
-        || path.trim_start_matches('/') == "onward.yaml"
+        || ["onward.yaml", "onward.yml"].contains(&path.trim_start_matches('/'))
 }
 
 fn with_ending(path: &Path, ending: &str) -> PathBuf {

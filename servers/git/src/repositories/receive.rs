@@ -57,6 +57,14 @@ impl Repositories {
             if received.commits.insert(commit.clone()) && push.deployed.contains(&commit) {
                 let mut contents = quarantine.inspect(&commit, push.names).await?;
                 contents.manifest = quarantine.manifest(&commit, &push.manifest_paths).await?;
+                if contents.manifest.is_none() {
+                    let misnamed = push
+                        .manifest_paths
+                        .iter()
+                        .map(|path| Path::new(path).with_extension("yml"));
+                    let misnamed = Vec::from_iter(misnamed.map(|path| path.display().to_string()));
+                    contents.has_misnamed_manifest = quarantine.manifest(&commit, &misnamed).await?.is_some();
+                }
                 received.contents.insert(commit, contents);
             }
         }

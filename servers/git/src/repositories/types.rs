@@ -40,6 +40,8 @@ pub(crate) struct Contents {
     pub(crate) package_json: Vec<u8>,
     /// The text of `onward.yaml`, or why it cannot be read.
     pub(crate) manifest: Option<Result<String, String>>,
+    /// Whether the commit has `onward.yml` instead.
+    pub(crate) has_misnamed_manifest: bool,
 }
 
 /// What came with a push.
