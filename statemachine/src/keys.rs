@@ -316,3 +316,6 @@ pub const DEPLOYS_REPORTED: u8 = 0x91;
 
 /// The authors and subjects of commits, by (app, commit).
 pub const COMMITS: u8 = 0x92;
+
+/// The open pull requests of an app's repository, by app.
+pub const PULL_REQUESTS: u8 = 0xb0;

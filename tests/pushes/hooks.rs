@@ -70,7 +70,7 @@ fn send(
     (answer.status().as_u16(), answer.json().expect("JSON"))
 }
 
-fn pull_request(sender: &str, branch: &str, is_open: bool, from: u64) -> (&'static str, Value) {
+fn pull_request(sender: &str, number: u64, branch: &str, is_open: bool, from: u64) -> (&'static str, Value) {
     let (action, state) = if is_open {
         ("opened", "open")
     } else {
@@ -80,12 +80,12 @@ fn pull_request(sender: &str, branch: &str, is_open: bool, from: u64) -> (&'stat
         "gitlab" => (
             "Merge Request Hook",
             json!({"object_kind": "merge_request", "project": {"id": 1}, "object_attributes": {
-            "iid": 7, "title": "a + b", "state": if is_open { "opened" } else { "merged" }, "source_branch": branch, "target_branch": "main",
+            "iid": number, "title": "a + b", "state": if is_open { "opened" } else { "merged" }, "source_branch": branch, "target_branch": "main",
             "source_project_id": from, "target_project_id": 1}}),
         ),
         _ => (
             "pull_request",
-            json!({"action": action, "number": 7, "repository": {"id": 1}, "pull_request": {
+            json!({"action": action, "number": number, "repository": {"id": 1}, "pull_request": {
             "title": "a + b", "state": state, "head": {"ref": branch, "repo": {"id": from}}, "base": {"ref": "main", "repo": {"id": 1}}}}),
         ),
     }
@@ -126,13 +126,13 @@ fn the_hooks_of_all_servers_deploy_once_and_bring_previews_of_pull_requests() {
         shows(&cluster, "shop.test", &format!("{sender} -"));
 
         clone.git(&format!("branch {sender}"));
-        let tell = |branch: &str, is_open, from| {
-            let (event, body) = pull_request(sender, branch, is_open, from);
+        let tell = |number, branch: &str, is_open, from| {
+            let (event, body) = pull_request(sender, number, branch, is_open, from);
             assert_eq!(
                 send(
                     &cluster,
                     &secret,
-                    (sender, &format!("{sender} {branch} {is_open}")),
+                    (sender, &format!("{sender} {number} {is_open}")),
                     event,
                     &body
                 )
@@ -140,14 +140,17 @@ fn the_hooks_of_all_servers_deploy_once_and_bring_previews_of_pull_requests() {
                 200
             );
         };
-        tell("of-a-fork", true, 2);
-        tell(sender, true, 1);
+        tell(1, "of-a-fork", true, 2);
+        tell(2, sender, true, 1);
+        tell(3, sender, true, 1);
+        // The branch still has an open pull request.
+        tell(2, sender, false, 1);
         shows(&cluster, &format!("{sender}.shop.test"), &format!("{sender} -"));
         assert_eq!(
             json(&cluster, "app get shop")["children"],
             json!([format!("shop-{sender}")])
         );
-        tell(sender, false, 1);
+        tell(3, sender, false, 1);
         is_gone(&cluster, &format!("shop-{sender}"));
     }
     let rollouts = json(&cluster, "rollout list shop");

@@ -143,6 +143,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Certificates.SetOrder", "the leader, for an order"),
     ("Certificates.ScheduleRenewal", "the leader, as the CA suggests"),
     ("Pushes.Hint", "the node that takes a hook"),
+    ("Pushes.HintPullRequest", "the node that takes a hook"),
     ("Pushes.Note", "the leader"),
     ("Pushes.Forget", "the leader"),
     ("Pushes.Store", "the node that takes a push"),

@@ -8,7 +8,9 @@ impl ConvertFrom<pushes::Event> for Event {
     fn convert_from(event: pushes::Event) -> Self {
         let app = event.app().0.clone();
         match event {
-            pushes::Event::Hinted { delivery, .. } => Event::Hinted { app, delivery },
+            pushes::Event::Hinted { delivery, .. } | pushes::Event::PullRequestHinted { delivery, .. } => {
+                Event::Hinted { app, delivery }
+            }
             pushes::Event::Noted { heads, .. } => {
                 let heads = heads
                     .into_iter()

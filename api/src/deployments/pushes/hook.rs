@@ -14,8 +14,8 @@ use http::HeaderMap;
 use onward_access::{hash, hash_digits};
 use onward_api_client::endpoints::HOOK_POST;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::pushes::{self, PullRequest};
-use onward_statemachine::{Actor, Command, Revision};
+use onward_statemachine::deployments::pushes::{self, PullRequest, PullRequestAction, PullRequestUpdate};
+use onward_statemachine::{Actor, Command, Revision, system};
 use ring::hmac;
 use serde_json::Value;
 
@@ -116,10 +116,20 @@ pub(super) async fn post(app: App, Path(name): Path<String>, headers: HeaderMap,
     {
         return read.map(|_| Receipt { repeated: true }).answer();
     }
-    let hint = pushes::Command::Hint {
-        app: watcher,
-        delivery,
-        request: pull_request(&payload(&body)?),
+    let payload = payload(&body)?;
+    let request = pull_request(&payload);
+    let level = app.dependencies.reader.read(system::gate).feature_level;
+    let hint = match request.as_ref().and_then(|request| numbered(&payload, request)) {
+        Some(update) if level >= pushes::PULL_REQUESTS_FEATURE_LEVEL => pushes::Command::HintPullRequest {
+            app: watcher,
+            delivery,
+            update,
+        },
+        _ => pushes::Command::Hint {
+            app: watcher,
+            delivery,
+            request,
+        },
     };
     let call = Call {
         command_id: None,
@@ -181,6 +191,26 @@ fn pull_request(payload: &Value) -> Option<PullRequest> {
         is_open: matches!(state.as_str()?, "open" | "opened"),
     };
     (from.is_number() && from == to).then_some(request)
+}
+
+/// Adds the number of the pull request, which distinguishes it from others of the same branch.
+fn numbered(payload: &Value, request: &PullRequest) -> Option<PullRequestUpdate> {
+    let of_gitlab = &payload["object_attributes"];
+    let numbers = [
+        &payload["pull_request"]["number"],
+        &payload["number"],
+        &of_gitlab["iid"],
+    ];
+    let action = match payload["action"].as_str().or(of_gitlab["action"].as_str()) {
+        _ if !request.is_open => PullRequestAction::Closed,
+        Some("opened" | "reopened" | "open" | "reopen") => PullRequestAction::Opened,
+        _ => PullRequestAction::Updated,
+    };
+    Some(PullRequestUpdate {
+        number: numbers.into_iter().find_map(Value::as_u64)?,
+        branch: request.branch.clone(),
+        action,
+    })
 }
 
 #[cfg(test)]

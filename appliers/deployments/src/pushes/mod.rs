@@ -99,6 +99,7 @@ impl Snapshot {
                 spec: row.spec.clone(),
                 running: row.running,
                 watch,
+                requested: pushes::requested_branches(view, app)?,
                 rolled_out: instances::rollouts(view, app, None, 1)?
                     .items
                     .pop()

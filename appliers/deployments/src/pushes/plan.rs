@@ -5,7 +5,7 @@ use onward_statemachine::deployments::instances;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Head, REFS_MAX, Refs, Watch};
 use onward_statemachine::{Command, Millis};
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An app that a push may concern.
 #[derive(Debug, Clone)]
@@ -14,6 +14,8 @@ pub(super) struct Watcher {
     pub(super) spec: Spec,
     pub(super) running: bool,
     pub(super) watch: Watch,
+    /// The branches that have an open pull request.
+    pub(super) requested: BTreeSet<String>,
     /// The commit of its last rollout.
     pub(super) rolled_out: Option<SourceId>,
     /// Its previews, by branch.
@@ -120,7 +122,7 @@ fn previews(
     Watcher {
         app,
         spec,
-        watch,
+        requested,
         previews,
         leaving,
         ..
@@ -138,7 +140,7 @@ fn previews(
     );
     due.retain(|(_, branch, head)| {
         rules.end(head.since).is_none_or(|end| now < end)
-            && (!rules.pull_requests || watch.requested.contains(*branch))
+            && (!rules.pull_requests || requested.contains(*branch))
     });
     due.sort_by_key(|(_, branch, head)| (Reverse(head.since), !previews.contains_key(*branch)));
     due.truncate(rules.limit as usize);
@@ -219,6 +221,7 @@ mod tests {
                 .iter()
                 .map(|branch| ((*branch).to_owned(), preview_name(&app, branch)))
                 .collect(),
+            requested: BTreeSet::new(),
             running: true,
             rolled_out: None,
             leaving: Vec::new(),

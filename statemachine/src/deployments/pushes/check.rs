@@ -1,5 +1,5 @@
 use super::types::*;
-use crate::core::{Fault, View, Violation};
+use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeSet;
 
 /// Rows keep to their limits, and no pack stands twice.
@@ -8,6 +8,13 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     for (app, row) in watches(view)? {
         if row.deliveries.len() > DELIVERIES_KEPT || row.requested.len() > REFS_MAX {
             broken(format!("app `{app}` has too many stored webhook deliveries"));
+        }
+    }
+    for (app, open) in PULL_REQUESTS.list(view, &Range::all(), usize::MAX)? {
+        if open.len() > REFS_MAX || !WATCHES.contains(view, &app)? {
+            broken(format!(
+                "app `{app}` has too many stored pull requests, or does not watch a repository"
+            ));
         }
     }
     for (app, row) in repositories(view)? {

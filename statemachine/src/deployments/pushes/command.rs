@@ -41,19 +41,31 @@ pub enum Command {
     },
     /// Remove a repository, unless an app has it as its source.
     Drop { app: Name },
+    /// Like [`Hint`](Command::Hint), for a pull request whose number is known. A branch may have several.
+    HintPullRequest {
+        app: Name,
+        delivery: String,
+        update: PullRequestUpdate,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
             Command::Store { .. } => DiskEffect::Grows,
-            Command::Hint { .. } | Command::Note { .. } | Command::Move { .. } => DiskEffect::Keeps,
+            Command::Hint { .. }
+            | Command::HintPullRequest { .. }
+            | Command::Note { .. }
+            | Command::Move { .. } => DiskEffect::Keeps,
             Command::Forget { .. } | Command::Drop { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::HintPullRequest { .. } => PULL_REQUESTS_FEATURE_LEVEL,
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -84,6 +96,7 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     if let Command::Hint { app, .. }
+    | Command::HintPullRequest { app, .. }
     | Command::Note { app, .. }
     | Command::Store { app, .. }
     | Command::Move { app, .. } = command
@@ -105,6 +118,28 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
                 delivery,
                 request,
             })
+        }
+        Command::HintPullRequest {
+            app,
+            delivery,
+            update,
+        } => {
+            let delivery = bounded(&delivery, 100);
+            if watch(view, &app)?.deliveries.contains(&delivery) {
+                None
+            } else if apps::check_reference(&update.branch).is_ok() {
+                Some(Event::PullRequestHinted {
+                    app,
+                    delivery,
+                    update,
+                })
+            } else {
+                Some(Event::Hinted {
+                    app,
+                    delivery,
+                    request: None,
+                })
+            }
         }
         Command::Note { app, mut heads } => {
             let known = watch(view, &app)?.heads;

@@ -33,12 +33,18 @@ pub enum Event {
     Dropped {
         app: Name,
     },
+    PullRequestHinted {
+        app: Name,
+        delivery: String,
+        update: PullRequestUpdate,
+    },
 }
 
 impl Event {
     /// The app that it happened to.
     pub fn app(&self) -> &Name {
         let (Event::Hinted { app, .. }
+        | Event::PullRequestHinted { app, .. }
         | Event::Noted { app, .. }
         | Event::Forgotten { app }
         | Event::Stored { app, .. }
@@ -56,11 +62,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             delivery,
             request,
         } => {
-            let mut row = watch(txn, &app)?;
-            row.hinted = ctx.revision;
-            row.deliveries.push(delivery);
-            row.deliveries
-                .drain(..row.deliveries.len().saturating_sub(DELIVERIES_KEPT));
+            let mut row = hinted(txn, ctx, &app, delivery)?;
             match request {
                 Some(PullRequest {
                     branch,
@@ -70,6 +72,17 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 None => {}
             }
             WATCHES.put(txn, &app, &row);
+        }
+        Event::PullRequestHinted {
+            app,
+            delivery,
+            update,
+        } => {
+            let mut row = hinted(txn, ctx, &app, delivery)?;
+            let mut open = pull_requests(txn, &app)?;
+            track(&mut row, &mut open, update, ctx);
+            WATCHES.put(txn, &app, &row);
+            PULL_REQUESTS.put(txn, &app, &open);
         }
         Event::Noted { app, heads } => {
             let mut row = watch(txn, &app)?;
@@ -87,7 +100,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             }
             WATCHES.put(txn, &app, &row);
         }
-        Event::Forgotten { app } => WATCHES.delete(txn, &app),
+        Event::Forgotten { app } => {
+            WATCHES.delete(txn, &app);
+            if PULL_REQUESTS.contains(txn, &app)? {
+                PULL_REQUESTS.delete(txn, &app);
+            }
+        }
         Event::Stored {
             app,
             digest,
@@ -110,4 +128,39 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Dropped { app } => REPOSITORIES.delete(txn, &app),
     }
     Ok(())
+}
+
+/// An app's watch after a webhook delivery.
+fn hinted(txn: &Txn<'_>, ctx: &Context, app: &Name, delivery: String) -> Result<Watch, Fault> {
+    let mut row = watch(txn, app)?;
+    row.hinted = ctx.revision;
+    row.deliveries.push(delivery);
+    row.deliveries
+        .drain(..row.deliveries.len().saturating_sub(DELIVERIES_KEPT));
+    Ok(row)
+}
+
+fn track(watch: &mut Watch, open: &mut BTreeMap<u64, String>, update: PullRequestUpdate, ctx: &Context) {
+    let PullRequestUpdate {
+        number,
+        branch,
+        action,
+    } = update;
+    let was_tracked = open.remove(&number).is_some();
+    if action == PullRequestAction::Opened {
+        // Restarts the preview's lifetime, or a branch without a recent push would get no preview.
+        if let Some(head) = watch.heads.get_mut(&format!("{BRANCHES}{branch}")) {
+            head.since = ctx.now;
+        }
+    } else if !was_tracked {
+        // It was open before, so it is the pull request that was recorded without a number.
+        watch.requested.remove(&branch);
+    }
+    if action != PullRequestAction::Closed {
+        // The oldest entry is the most likely to be left over from a lost webhook.
+        if open.len() >= REFS_MAX {
+            open.pop_first();
+        }
+        open.insert(number, branch);
+    }
 }

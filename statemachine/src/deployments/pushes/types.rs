@@ -7,6 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The feature level from which on apps follow pushes, and have environments.
 pub const FEATURE_LEVEL: u32 = 10;
+/// The feature level from which pull requests are tracked by number.
+pub const PULL_REQUESTS_FEATURE_LEVEL: u32 = 12;
 /// The most refs of a repository that the cluster keeps, and the most that are noted of another.
 pub const REFS_MAX: usize = 2000;
 /// How many of its last hooks an app remembers.
@@ -22,7 +24,7 @@ pub type Refs = BTreeMap<String, SourceId>;
 pub struct Watch {
     /// By the full names of the refs that concern the app.
     pub heads: BTreeMap<String, Head>,
-    /// The branches with an open pull request.
+    /// The branches with an open pull request whose number is unknown. See [`requested_branches`].
     pub requested: BTreeSet<String>,
     /// The ids of the last hooks, oldest first.
     pub deliveries: Vec<String>,
@@ -43,6 +45,24 @@ pub struct Head {
 pub struct PullRequest {
     pub branch: String,
     pub is_open: bool,
+}
+
+/// What a webhook reports about a pull request that it identifies by number.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PullRequestUpdate {
+    pub number: u64,
+    pub branch: String,
+    pub action: PullRequestAction,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PullRequestAction {
+    /// It was opened or reopened.
+    Opened,
+    /// It was already open.
+    Updated,
+    /// It is closed or merged.
+    Closed,
 }
 
 /// A git repository that the cluster keeps.
@@ -70,6 +90,18 @@ pub fn watches(view: &dyn View) -> Result<BTreeMap<Name, Watch>, Fault> {
         .list(view, &Range::all(), usize::MAX)?
         .into_iter()
         .collect())
+}
+
+/// The branches of an app's open pull requests, by number.
+pub(super) fn pull_requests(view: &dyn View, app: &Name) -> Result<BTreeMap<u64, String>, Fault> {
+    Ok(PULL_REQUESTS.get(view, app)?.unwrap_or_default())
+}
+
+/// The branches that have at least one open pull request.
+pub fn requested_branches(view: &dyn View, app: &Name) -> Result<BTreeSet<String>, Fault> {
+    let mut branches = watch(view, app)?.requested;
+    branches.extend(pull_requests(view, app)?.into_values());
+    Ok(branches)
 }
 
 /// When a preview is removed, unless its branch is pushed to.
@@ -101,6 +133,8 @@ pub fn repositories(view: &dyn View) -> Result<BTreeMap<Name, Repository>, Fault
 pub(super) const WATCHES: Table<Name, Watch> = Table::new(keys::PUSH_WATCHES, "push watches");
 pub(super) const REPOSITORIES: Table<Name, Repository> =
     Table::new(keys::PUSHED_REPOSITORIES, "pushed repositories");
+pub(super) const PULL_REQUESTS: Table<Name, BTreeMap<u64, String>> =
+    Table::new(keys::PULL_REQUESTS, "pull requests");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&WATCHES, &REPOSITORIES];
+pub(crate) const TABLES: Tables = &[&WATCHES, &REPOSITORIES, &PULL_REQUESTS];
