@@ -169,6 +169,7 @@ impl Server {
             context,
             members: Arc::new(ByStreams(node.streams())),
             backups,
+            file_store_slot: node.file_store_slot(),
             keys,
             required,
             running: TaskTracker::new(),

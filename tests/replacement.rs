@@ -189,3 +189,37 @@ fn lost_and_stolen_disks_cost_one_line_each_and_found_no_cluster() {
     assert_eq!(keys(first), keys(fourth));
     assert_ne!(keys(first), keys(third));
 }
+
+#[test]
+fn the_only_server_is_replaced_after_the_new_one_has_its_files() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let [old, new] = [1, 2].map(|number| Machine::new(dir.path(), number));
+    let mut first = old.serve(&["init", "--cluster", "north"], "");
+    eventually("the first server is ready", || {
+        old.cli(&["cluster", "status"]).status.success()
+    });
+    said(&old.cli(&["kv", "put", "mark", "before"]));
+    fs::write(old.path("notes"), "the only copy").expect("writable");
+    said(&old.cli(&["file", "put", "notes", &old.path("notes")]));
+
+    // While the content cannot be fetched, the old server must stay.
+    let (files, aside) = (old.dir.join("data/files"), old.dir.join("aside"));
+    fs::rename(&files, &aside).expect("ours");
+    let _second = paste(&new, &said(&old.cli(&["cluster", "invite", "--replaces", "1"])));
+    eventually("the new server cannot fetch the file", || {
+        new.log().contains("not found on any reachable member")
+    });
+    assert_eq!(status(&old)["members"][1]["voter"], false);
+    fs::rename(&aside, &files).expect("ours");
+
+    assert!(first.ended().success(), "{}", old.log());
+    until_members_are(&new, &[2]);
+    eventually("the join is complete", || !new.dir.join("data/joining").exists());
+    assert_eq!(said(&new.cli(&["kv", "get", "mark"])).trim(), "before");
+    said(&new.cli(&["kv", "put", "mark", "after"]));
+    said(&new.cli(&["file", "get", "notes", &new.path("notes")]));
+    assert_eq!(
+        fs::read_to_string(new.path("notes")).expect("a file"),
+        "the only copy"
+    );
+}

@@ -23,7 +23,7 @@
 //! - [`node::core`]: state shared by all parts of a running node.
 //! - [`consensus`]: proposals, reads, the cluster clock, and voting after a restart.
 //! - [`membership`]: bootstrap, adding, replacing and removing members, and leadership transfer.
-//! - [`integrity`]: detection of lost logs, outdated data directories and diverged replicas.
+//! - [`integrity`]: detection of lost logs, outdated data directories, damaged rows and diverged replicas.
 //! - [`backup`]: backup, restore and verification.
 //! - [`node`]: startup and shutdown.
 //!
@@ -49,7 +49,7 @@ mod types;
 pub use backup::restore::{Fit, Restore, RestoreError, Restored, restore};
 pub use backup::take::SealCa;
 pub use backup::verify::{Finding, Looked, Verdict, VerifyError, verify};
-pub use membership::{Removal, Takeover};
+pub use membership::{FileStoreSlot, Removal, Takeover};
 pub use node::config::{Config, InitialMember, Join, Limits, SnapshotPolicy, Timings};
 pub use node::identity::{cluster_of, node_of};
 pub use node::{Node, StartError};

@@ -72,6 +72,7 @@ pub struct Node {
     pub context: NodeContext,
     pub members: Arc<dyn Members>,
     pub backups: Arc<dyn Backups>,
+    pub file_store_slot: onward_raft::FileStoreSlot,
     pub keys: Option<KeyRing>,
     pub required: Required,
     pub running: TaskTracker,
@@ -138,6 +139,7 @@ impl Bound {
         let files_config = Live::new(own.files.clone());
         let file_store = node.start_files(&files_config)?;
         let files: Arc<dyn FileStore> = file_store.clone();
+        node.file_store_slot.get_or_init(|| Arc::downgrade(&files));
         let queries = dns::Queries::new(&own.dns, node.context.for_clients())?;
         onward_access::use_ring();
         let controllers = Arc::new(power::Controllers::new(own.bmc.clone(), context()));

@@ -354,19 +354,36 @@ async fn await_observing(core: &NodeCore) {
 
 /// Asks to become a voter until this node is one.
 async fn ask_for_vote(core: Arc<NodeCore>, joining: Joining) {
-    let request = MemberRequest::Promote {
-        id: core.identity.node,
-        cluster: core.cluster_id(),
-        replaces: joining.replaces,
-    };
     let mut saying = Saying::default();
     for turn in 0.. {
+        let replaces = match core.next_replaced(&joining) {
+            Ok(replaces) => replaces,
+            Err(awaited) => {
+                saying.once_in_a_while(
+                    || tracing::info!(%awaited, "waiting for data before replacing a member"),
+                );
+                tokio::time::sleep(JOIN_PAUSE).await;
+                continue;
+            }
+        };
+        let request = MemberRequest::Promote {
+            id: core.identity.node,
+            cluster: core.cluster_id(),
+            replaces,
+        };
         // The member that let this node in may have left meanwhile.
         let mut members = core.others();
         members.insert(0, joining.through.clone());
         let address = &members[turn % members.len()];
-        match core.ask_member(address.clone(), &request, JOIN_DEADLINE).await {
-            Ok(MemberAnswer::Done) => break,
+        let answer = if core.leads() {
+            // After the only server was replaced, no other member is left to ask.
+            Ok(core.change_members_here(request).await)
+        } else {
+            core.ask_member(address.clone(), &request, JOIN_DEADLINE).await
+        };
+        match answer {
+            Ok(MemberAnswer::Done) if replaces == joining.replaces => break,
+            Ok(MemberAnswer::Done) => {}
             Ok(MemberAnswer::Following { lag }) => saying.once_in_a_while(|| {
                 tracing::info!(lag, "catching up as a learner before becoming a voter");
             }),

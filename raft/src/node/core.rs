@@ -9,6 +9,7 @@ use crate::integrity::generation::{DirectoryCheck, Generations};
 use crate::integrity::log_loss::{DirectoryIds, LogLoss};
 use crate::integrity::state_quorum::StateQuorum;
 use crate::log::LogStore;
+use crate::membership::FileStoreSlot;
 use crate::membership::markers::OwnMembership;
 use crate::node::config::{InitialMember, Limits, SnapshotPolicy, Timings};
 use crate::node::disk_space::DiskSpace;
@@ -65,6 +66,7 @@ pub(crate) struct NodeCore {
     pub(crate) state_quorum: StateQuorum,
     pub(crate) last_contact: LastContact,
     pub(crate) disk_space: DiskSpace,
+    pub(crate) file_store: FileStoreSlot,
     /// Notified when the leader has something to decide for all members.
     pub(crate) judge: Notify,
     pub(crate) queue: PastQueue,
@@ -123,6 +125,7 @@ impl NodeCore {
             state_quorum: StateQuorum::default(),
             last_contact: LastContact::default(),
             disk_space: DiskSpace::default(),
+            file_store: FileStoreSlot::default(),
             judge: Notify::new(),
             queue: PastQueue::default(),
             directory_check: watch::Sender::default(),

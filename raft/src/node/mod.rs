@@ -29,7 +29,7 @@ use crate::integrity::log_loss::LogLoss;
 use crate::integrity::state_hash;
 use crate::log::{LogStore, OpenError};
 use crate::membership::markers::OwnMembership;
-use crate::membership::{Removal, Takeover, establish, form_or_join};
+use crate::membership::{FileStoreSlot, Removal, Takeover, establish, form_or_join};
 use crate::node::config::{Config, raft_config};
 use crate::node::core::{NodeCore, Parts, Raft};
 use crate::node::environment::Environment;
@@ -247,6 +247,11 @@ impl Node {
     /// Opens streams to other members, and serves theirs.
     pub fn streams(&self) -> Streams {
         Streams(self.core.clone())
+    }
+
+    /// Where to register the file store. A node replaces the only server only after that store has all files.
+    pub fn file_store_slot(&self) -> FileStoreSlot {
+        self.core.file_store.clone()
     }
 
     pub fn id(&self) -> NodeId {
