@@ -1,9 +1,10 @@
 //! A node whose state diverges from the others': it soon stops, says what to do, and does not come back by itself.
 //!
-//! A planted bug causes the divergence, so most of this is for builds with the feature `mutants` (`scripts/mutants`
-//! runs it).
+//! The tests that need a planted bug are for builds with the feature `mutants` (`scripts/mutants` runs them).
 
-use crate::support::{Cluster, eventually};
+use crate::support::command::words;
+use crate::support::{Cluster, eventually, signal};
+use nix::sys::signal::Signal;
 
 /// On a healthy cluster the check goes on, on every node, and finds nothing.
 #[test]
@@ -31,11 +32,58 @@ fn replicas_agree_on_their_state_again_and_again() {
     }
 }
 
+/// Creates a silence, stops a node, and alters the silence in that node's database.
+fn damage(cluster: &Cluster, id: u64) {
+    cluster.ok(&words("alarm silence node/1 --for 4h --reason maintenance"));
+    eventually("the node has the silence", || {
+        let server = &cluster.node(id).http;
+        let listed = cluster.cli(&["alarm", "silences", "--server", server]);
+        String::from_utf8_lossy(&listed.stdout).contains("maintenance")
+    });
+    signal(cluster.node(id).pid, Signal::SIGTERM);
+    cluster.wait_for_end(id);
+    let data = cluster.node(id).dir.join("data");
+    let changed = onward_raft::damage_rows(&data, b"maintenance", b"maintenancf");
+    assert_eq!(changed.expect("the database opens"), 1);
+}
+
+/// Nothing rewrites the row, so only the background scan can find the damage.
+#[test]
+fn a_node_with_a_damaged_row_stops() {
+    let cluster = Cluster::start(3);
+    damage(&cluster, 3);
+    let status = cluster.spawn(cluster.node(3), &[]).ended();
+    assert_eq!(status.code(), Some(onward_raft::DIVERGED_EXIT_CODE.into()));
+    let note = std::fs::read_to_string(cluster.node(3).dir.join("data/diverged")).expect("a note");
+    assert!(note.contains("its database is damaged"), "{note}");
+}
+
+#[test]
+fn a_damaged_node_that_the_majority_needs_raises_an_alarm_and_keeps_running() {
+    let cluster = Cluster::start(2);
+    damage(&cluster, 2);
+    let _second = cluster.revive(2);
+    let [first, second] = [1, 2].map(|id| cluster.node(id));
+    // Only a damaged follower shows that the alarm travels between servers.
+    eventually("the intact node leads, and has compared the hashes", || {
+        cluster.cli(&words("cluster transfer --to 1"));
+        cluster.leader() == 1 && cluster.metric(first, "onward_raft_state_hash_disputed") == 1.0
+    });
+    for command in ["status", "cluster status", "alarm list"] {
+        eventually(&format!("`{command}` names the node"), || {
+            let shown = cluster.cli(&[words(command), vec!["-o", "json"]].concat());
+            String::from_utf8_lossy(&shown.stdout).contains("database of node 2 is damaged")
+        });
+    }
+    cluster.ok(&words("kv put still serving"));
+    let damaged = [first, second].map(|node| cluster.metric(node, "onward_raft_state_damaged"));
+    assert_eq!(damaged, [0.0, 1.0]);
+}
+
 #[cfg(feature = "mutants")]
 mod planted {
     use super::*;
-    use crate::support::{ONWARD, Process, signal};
-    use nix::sys::signal::Signal;
+    use crate::support::{ONWARD, Process};
     use std::collections::BTreeSet;
     use std::process::{Command, Stdio};
 

@@ -168,6 +168,48 @@ impl Site {
     }
 }
 
+/// That release leaves silences and other tables out of the state hash, and feature level 12 adds them.
+#[test]
+fn from_46b0d237_without_a_false_divergence() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (site, mut servers) = Site::start("46b0d237", dir.path());
+    site.wait_for_the_highest_level();
+    let silence = |node: usize| {
+        let target = format!("node/{node}");
+        said(&site.client(&["alarm", "silence", &target, "--for", "1h", "--reason", "upgrade"]));
+        // Each server responds only once a majority has confirmed its state hash.
+        for machine in &site.machines {
+            let listed = said(&machine.cli(&words("alarm silences")));
+            assert!(listed.contains(&target), "{listed}");
+        }
+    };
+    silence(1);
+    let backup = site.machines[0].path("old.backup");
+    said(&site.machines[0].cli(&["cluster", "backup", &backup]));
+    site.while_writing(|| {
+        for place in 0..3 {
+            site.restart(&mut servers, place, ONWARD);
+            silence(place + 1);
+        }
+        site.wait_for_the_highest_level();
+        silence(1);
+    });
+    said(&onward(&["verify", &backup]).output().expect("it runs"));
+    for (machine, server) in site.machines.iter().zip(&mut servers) {
+        signal(server.id(), Signal::SIGTERM);
+        assert!(server.ended().success(), "{}", machine.log());
+        let log = machine.log();
+        for word in ["diverged", "different data", "is damaged"] {
+            assert!(!log.contains(word), "{log}");
+        }
+        said(
+            &onward(&["verify", &machine.path("data")])
+                .output()
+                .expect("it runs"),
+        );
+    }
+}
+
 #[test]
 fn from_157d1a34_with_the_feature_level_held_so_that_servers_can_go_back() {
     let dir = tempfile::tempdir().expect("a directory");

@@ -130,6 +130,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// Asks the leader for a membership change, from any node.
     fn change(&self, change: Change, deadline_ms: u64) -> BoxFuture<'_, Result<Changed, ChangeError>>;
 
+    /// The alarm for damage in this node's database. Unlike the alarms in the status, only this node knows it.
+    fn damage_alarm(&self) -> Option<String> {
+        None
+    }
+
     /// Whether this node is an observer. Cheap enough for every write.
     fn is_observer(&self) -> bool {
         false

@@ -38,6 +38,7 @@ pub(crate) struct Counters {
     pub(crate) hash_agreed_revision: AtomicU64,
     pub(crate) hash_odd_members: AtomicU64,
     pub(crate) hash_disputed: AtomicU64,
+    pub(crate) state_scans: AtomicU64,
     pub(crate) steps: Steps,
     /// From a proposal of this node's own client to its outcome.
     pub(crate) proposing: Histogram,

@@ -56,6 +56,8 @@ pub use node::{Node, StartError};
 pub use peer::{Serve, Stream, Streams};
 pub use platform::fault::DIVERGED_EXIT_CODE;
 pub use platform::tls::PeerTls;
+#[doc(hidden)]
+pub use state::damage::damage_rows;
 
 /// A log filter that keeps what this crate logs, without the everyday messages of openraft, such as an error for each
 /// request that arrives while a node stops.

@@ -8,7 +8,9 @@ use onward_node::{Metric, Reading};
 
 /// The metrics of `summary`, a census of the log, and of the alarms that only this server knows.
 pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
-    summary.alarms.extend(servers::own(app).alarms);
+    summary
+        .alarms
+        .extend(servers::own(app).alarms.into_iter().map(servers::published));
     summary
         .alarms
         .extend(endings::alarm_for_all_tokens(app).map(|text| Alarm::new("access", text)));

@@ -18,6 +18,17 @@ use std::time::Duration;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
 /// The maximum number of the servers' alarms that a summary lists for one topic.
 const TOPIC_ALARMS_MAX: usize = 8;
+/// Between servers, the topic of a `members` alarm that only its sender knows. Other `members` alarms describe the whole
+/// cluster, and count only from the leader.
+const OWN_MEMBER: &str = "member";
+
+/// An alarm of [`own`] with the topic that users see.
+pub(super) fn published(alarm: Alarm) -> Alarm {
+    if alarm.topic == OWN_MEMBER {
+        return Alarm::new("members", alarm.text);
+    }
+    alarm
+}
 
 /// What this server knows.
 pub(super) fn own(app: &App) -> OfNode {
@@ -28,6 +39,10 @@ pub(super) fn own(app: &App) -> OfNode {
     let alarms = std::mem::take(&mut cluster.alarms)
         .into_iter()
         .map(|text| Alarm::new("members", text))
+        .chain(dependencies.cluster.damage_alarm().map(|text| Alarm {
+            topic: OWN_MEMBER.to_owned(),
+            text,
+        }))
         .chain(backups::alarm(app, leads).map(|text| Alarm::new("backups", text)))
         .chain(certificates::alarms(app).map(|text| Alarm::new("certificates", text)))
         .chain(of_tasks.map(|(topic, text)| Alarm::new(topic, text)));
@@ -113,12 +128,20 @@ impl Reports {
     /// The main report's alarms, and what is wrong with each of the other servers alone; each with its server.
     pub(crate) fn alarms(&self) -> Vec<(u64, Alarm)> {
         let main = &self.main;
-        let mut all = Vec::from_iter(main.alarms.iter().map(|alarm| (main.node, alarm.clone())));
+        let mut all = Vec::from_iter(
+            main.alarms
+                .iter()
+                .map(|alarm| (main.node, published(alarm.clone()))),
+        );
         for OfNode { node, alarms, .. } in &self.others {
             for alarm in alarms
                 .iter()
                 .filter(|alarm| alarm.topic != "members" && !main.alarms.contains(alarm))
             {
+                if alarm.topic == OWN_MEMBER {
+                    all.push((*node, published(alarm.clone())));
+                    continue;
+                }
                 let text = format!("node {node}: {}", alarm.text);
                 all.push((
                     *node,

@@ -60,7 +60,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "peer.snapshot_entries": Number = "200000";
     /// Number of older Raft log entries to retain after a snapshot so that lagging members can catch up. A member that
     /// is further behind needs a full snapshot, which is much more expensive. Beyond 10,000 entries, retention is
-    /// limited to the last four log segments (128 MiB). No entries are retained if the disk is nearly full.
+    /// limited to the last four log segments (128 MiB). If the disk is nearly full, at most 10,000 entries are retained.
     "peer.snapshot_keep_entries": Number = "250000";
     /// Maximum snapshot transfer rate, in MiB per second. The limit leaves disk and network capacity for writes. 0
     /// means unlimited.

@@ -3,6 +3,7 @@
 
 pub(crate) mod generation;
 pub(crate) mod log_loss;
+mod scrub;
 mod sst_checksums;
 pub(crate) mod state_hash;
 mod state_hash_check;

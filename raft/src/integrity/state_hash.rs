@@ -4,6 +4,7 @@
 use crate::platform::fault::leave;
 use crate::platform::files::Files;
 use crate::state::State;
+use crate::state::damage::Damage;
 use onward_statemachine::replica_hash::HashValue;
 use onward_statemachine::system::Mark;
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,15 @@ pub(crate) fn judge(voters: &BTreeSet<u64>, had: &BTreeMap<u64, Option<HashValue
 impl State {
     /// Compares this node's hash at a mark with that of the majority, and stops the node if they differ.
     pub(crate) fn compare(&self, own: Option<Mark>, agreed: &Mark) {
+        // This node has contradicted every mark since it found the damage, so the majority formed without it.
+        if let Some(Damage::Altered { found_at }) = self.damage()
+            && agreed.at > found_at
+        {
+            self.stop_permanently(
+                "this node's state has diverged from the majority: its database is damaged and does not match its \
+                 state hash",
+            );
+        }
         if let Some(own) = own {
             if own.hash != agreed.hash {
                 self.stop_odd(own, agreed.hash);
@@ -57,13 +67,17 @@ impl State {
         }
     }
 
-    /// Stops this node for good.
+    /// Stops this node because its hash differs from the majority's.
     pub(crate) fn stop_odd(&self, own: Mark, agreed: HashValue) -> ! {
         let what = format!(
             "this node's state has diverged from the majority: at revision {} its hash is {}, but the \
              majority has {agreed}",
             own.at, own.hash
         );
+        self.stop_permanently(&what)
+    }
+
+    fn stop_permanently(&self, what: &str) -> ! {
         let advice = "To replace this member, save a copy of its data directory for diagnosis, empty the directory, \
              and run `onward serve --join HOST:PORT --replaces ID`";
         let note = self.root().join(NOTE);
@@ -73,7 +87,7 @@ impl State {
         {
             tracing::error!(path = %note.display(), %error, "cannot write the file that marks this node's data as diverged from the cluster");
         }
-        leave(&what, advice)
+        leave(what, advice)
     }
 }
 

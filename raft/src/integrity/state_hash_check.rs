@@ -59,6 +59,7 @@ impl NodeCore {
                     self.settle_all(&mut rounds).await;
                 } else {
                     self.clear_disk_limit();
+                    self.counters.hash_disputed.store(0, Relaxed);
                     rounds = Rounds::default();
                 }
             }
@@ -92,6 +93,7 @@ impl NodeCore {
         if level >= replica_hash::FEATURE_LEVEL && voters.len() > 1 {
             self.settle_hash(rounds, &voters, &reports).await;
         } else {
+            self.counters.hash_disputed.store(0, Relaxed);
             *rounds = Rounds::default();
         }
     }

@@ -132,6 +132,11 @@ fn counted(core: &NodeCore) -> Vec<Metric> {
             &counters.hash_odd_members,
         ),
         (
+            "onward_raft_state_scans_total",
+            "Completed background scans of this node's database for damaged rows.",
+            &counters.state_scans,
+        ),
+        (
             "onward_raft_peer_connections_total",
             "Connections opened to other members.",
             &counters.peer_connections,
@@ -251,6 +256,11 @@ fn standing(core: &NodeCore, status: &ClusterStatus) -> Vec<Metric> {
             "1 on the leader if the members hold different data and no majority agrees on one version, \
              otherwise 0.",
             counters.hash_disputed.load(Relaxed),
+        ),
+        (
+            "onward_raft_state_damaged",
+            "1 if the last background scan found damage in this node's database, otherwise 0.",
+            u64::from(core.state.damage().is_some()),
         ),
         (
             "onward_raft_feature_level",

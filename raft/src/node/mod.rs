@@ -200,6 +200,7 @@ impl Node {
         tasks.spawn(core.clone().keep_history());
         tasks.spawn(core.clone().keep_retention());
         tasks.spawn(core.clone().keep_tables_listed());
+        tasks.spawn(core.clone().keep_scrubbed());
         tasks.spawn(core.clone().notify_former_members());
         // Until the check has passed, such a node takes no entries and does not vote.
         if !core.may_be_activated() {

@@ -20,7 +20,7 @@ impl NodeCore {
     fn own_report(&self) -> Report {
         Report {
             feature_level_max: system::supported_level(),
-            mark: self.state.last_mark(),
+            mark: self.reported_mark(),
             disk_space: self.disk_space.own(),
         }
     }

@@ -83,6 +83,10 @@ impl Cluster for NodeCluster {
         Box::pin(self.0.make_change(change, deadline_ms))
     }
 
+    fn damage_alarm(&self) -> Option<String> {
+        self.0.damage_alarm()
+    }
+
     fn is_observer(&self) -> bool {
         self.0.is_observer()
     }

@@ -141,6 +141,12 @@ impl StateDisk for SimulatedState {
         read(&lock(&self.rows).store);
     }
 
+    fn view_with_standing(&self, read: &mut dyn FnMut(&dyn View, AppliedState)) -> io::Result<()> {
+        let rows = lock(&self.rows);
+        read(&rows.store, rows.standing.clone());
+        Ok(())
+    }
+
     fn write(&self, batch: Batch) -> io::Result<()> {
         let rows = &mut *lock(&self.rows);
         rows.store.write(batch.changes.into_iter().collect());

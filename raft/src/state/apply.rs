@@ -80,6 +80,17 @@ impl Coming {
     fn is_mark(&self) -> bool {
         matches!(&self.body, Body::Command(entry) if mark_in(&entry.envelope).is_some())
     }
+
+    /// Whether applying this entry may scan whole tables to add them to the state hash.
+    fn extends_hash(&self) -> bool {
+        let Body::Command(entry) = &self.body else {
+            return false;
+        };
+        matches!(
+            entry.envelope.command,
+            Command::System(system::Command::RaiseFeatureLevel { level }) if level >= replica_hash::ALL_TABLES_LEVEL
+        )
+    }
 }
 
 /// The earlier mark that this mark reports as agreed; `None` if the entry is not a mark.
@@ -99,7 +110,7 @@ impl StateStore {
     /// Applies a batch: a short one here, and one that may take long, or would have to wait for the disk, off the
     /// thread of consensus.
     async fn apply_batch(&mut self, entries: Vec<Coming>, bytes: usize) -> io::Result<()> {
-        if bytes > SHORT_BYTES_MAX {
+        if bytes > SHORT_BYTES_MAX || entries.iter().any(Coming::extends_hash) {
             let mut long = StateStore {
                 state: self.state.clone(),
                 standing: std::mem::take(&mut self.standing),

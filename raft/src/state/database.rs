@@ -73,6 +73,8 @@ pub(crate) trait StateDisk: Send + Sync + 'static {
     fn standing(&self) -> io::Result<AppliedState>;
     /// Calls `read` with a view that does not change meanwhile.
     fn view(&self, read: &mut dyn FnMut(&dyn View));
+    /// Like [`StateDisk::view`], with the position and the hash of exactly that view.
+    fn view_with_standing(&self, read: &mut dyn FnMut(&dyn View, AppliedState)) -> io::Result<()>;
     /// Writes a batch, all or nothing.
     fn write(&self, batch: Batch) -> io::Result<()>;
     /// Writes a batch like [`StateDisk::write`], or returns it if that would have to wait for the disk.
@@ -194,6 +196,33 @@ impl RocksState {
         }
     }
 
+    fn new_view(&self) -> RocksView<'_> {
+        RocksView {
+            db: &self.db,
+            families: self.families(),
+            snapshot: self.db.snapshot(),
+        }
+    }
+
+    fn standing_in(&self, snapshot: &Snapshot<'_>) -> io::Result<AppliedState> {
+        let raft = self.family(RAFT);
+        let applied = snapshot.get_cf(raft, APPLIED).map_err(other)?;
+        let applied = applied.map(|bytes| decode_log_id(&bytes)).transpose()?;
+        let kept = snapshot.get_cf(raft, HASH).map_err(other)?;
+        let membership = snapshot.get_cf(raft, MEMBERSHIP).map_err(other)?;
+        Ok(AppliedState {
+            applied,
+            membership: membership
+                .map(|bytes| decode_membership(&bytes))
+                .transpose()?
+                .unwrap_or_default(),
+            kept: match kept {
+                Some(bytes) => HashState::decode(&bytes, applied)?,
+                None => None,
+            },
+        })
+    }
+
     fn rows_of(&self, changes: &[Change]) -> WriteBatch {
         let families = self.families();
         let lengths = changes
@@ -239,30 +268,17 @@ fn quiet() -> InfoLogger {
 
 impl StateDisk for RocksState {
     fn standing(&self) -> io::Result<AppliedState> {
-        let raft = self.family(RAFT);
-        let applied = self.db.get_cf(raft, APPLIED).map_err(other)?;
-        let applied = applied.map(|bytes| decode_log_id(&bytes)).transpose()?;
-        let kept = self.db.get_cf(raft, HASH).map_err(other)?;
-        let membership = self.db.get_cf(raft, MEMBERSHIP).map_err(other)?;
-        Ok(AppliedState {
-            applied,
-            membership: membership
-                .map(|bytes| decode_membership(&bytes))
-                .transpose()?
-                .unwrap_or_default(),
-            kept: match kept {
-                Some(bytes) => HashState::decode(&bytes, applied)?,
-                None => None,
-            },
-        })
+        self.standing_in(&self.db.snapshot())
     }
 
     fn view(&self, read: &mut dyn FnMut(&dyn View)) {
-        read(&RocksView {
-            db: &self.db,
-            families: self.families(),
-            snapshot: self.db.snapshot(),
-        });
+        read(&self.new_view());
+    }
+
+    fn view_with_standing(&self, read: &mut dyn FnMut(&dyn View, AppliedState)) -> io::Result<()> {
+        let view = self.new_view();
+        read(&view, self.standing_in(&view.snapshot)?);
+        Ok(())
     }
 
     fn write(&self, batch: Batch) -> io::Result<()> {

@@ -21,6 +21,7 @@ mod apply;
 mod batch_view;
 mod checkpoint;
 mod column_families;
+pub(crate) mod damage;
 pub(crate) mod database;
 pub(crate) mod hash;
 pub(crate) mod historical;
@@ -43,6 +44,7 @@ use crate::platform::fault::die;
 use crate::platform::files::{Files, Open};
 use crate::platform::runtime::{new_uuid, watch};
 use crate::types::{LogId, StoredMembership, revision_of};
+use damage::Damage;
 use database::{AppliedState, StateDisk, Table};
 use historical::Pasts;
 use onward_statemachine::replica_hash::HashValue;
@@ -91,6 +93,8 @@ struct Generation {
     path: PathBuf,
     disk: Option<Arc<dyn StateDisk>>,
     retired: AtomicBool,
+    /// What the last scan found wrong with this database.
+    damage: Mutex<Option<Damage>>,
 }
 
 impl Generation {
@@ -163,6 +167,7 @@ impl State {
                 path,
                 disk: Some(disk),
                 retired: AtomicBool::new(false),
+                damage: Mutex::default(),
             })),
             snapshot: Mutex::new(newest),
             checked: Mutex::new(checked),
@@ -426,6 +431,7 @@ impl State {
             path,
             disk: Some(disk),
             retired: AtomicBool::new(false),
+            damage: Mutex::default(),
         });
         // Before anybody reads it.
         self.recent.restart(begin);

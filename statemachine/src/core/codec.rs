@@ -2,8 +2,9 @@
 //!
 //! A value is one version byte followed by its bincode encoding (standard configuration: little endian,
 //! variable-length integers). Decoding is bounded by [`DECODE_BYTES_MAX`] and rejects trailing bytes, so hostile
-//! or damaged input costs neither memory nor a silent misreading. Fields and variants are append-only; the tests
-//! pin the bytes of every stored type.
+//! or damaged input costs neither memory nor a silent misreading. Enums may gain variants at the end. Structs
+//! cannot gain fields: old values would end too early, and old builds would reject the trailing bytes. The tests pin
+//! the bytes of every stored type.
 
 use bincode::config::{Configuration, Limit, LittleEndian, Varint};
 use serde::{Serialize, de::DeserializeOwned};

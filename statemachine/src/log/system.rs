@@ -4,8 +4,8 @@
 
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
-    Accepted, CommandId, Context, Decision, Describe, DiskEffect, Fault, Millis, NodeId, Properties,
-    Revision, Row, Span, Stop, Table, Tables, Txn, View, Violation,
+    Accepted, Changes, CommandId, Context, Decision, Describe, DiskEffect, Fault, Millis, NodeId, Properties,
+    Revision, Row, Span, Stop, Table, Tables, Txn, View, Violation, codec,
 };
 use crate::keys;
 use crate::log::membership::Change;
@@ -75,6 +75,8 @@ const NODE_IDS: Table<u8, NodeIds> = Table::new(keys::SYSTEM, "sys");
 const CLOCK_KEY: u8 = 1;
 const GATE_KEY: u8 = 2;
 const NODE_IDS_KEY: u8 = 3;
+/// The stored key of the gate.
+pub(crate) const GATE_ROW: &[u8] = &[keys::SYSTEM, GATE_KEY];
 
 /// The rows of `sys`: they share a prefix, and the key says which type a row has.
 struct Rows;
@@ -132,6 +134,13 @@ pub(crate) fn set_clock(txn: &mut Txn<'_>, clock: &Clock) {
 /// Reads the gate.
 pub fn gate(view: &dyn View) -> Result<Gate, Fault> {
     Ok(GATE.get(view, &GATE_KEY)?.unwrap_or_default())
+}
+
+/// The gate that `changes` write, if they write it.
+pub(crate) fn gate_in(changes: &Changes) -> Result<Option<Gate>, Fault> {
+    let written = changes.get(GATE_ROW).and_then(Option::as_deref);
+    let gate = written.map(codec::decode).transpose();
+    gate.map_err(|error| Fault::corrupt(error.to_string()))
 }
 
 /// Faults on a state at a feature level that this build does not know: it cannot tell what entries and rows mean there.

@@ -130,6 +130,7 @@ fn own_alarms(app: &App, leads: bool) -> Vec<String> {
     let backups = backups::alarm(app, leads).into_iter();
     let of_tasks = app.dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
     backups
+        .chain(app.dependencies.cluster.damage_alarm())
         .chain(certificates::alarms(app))
         .chain(of_tasks.map(|(_, text)| text))
         .collect()
