@@ -4,7 +4,7 @@
 //! down. Any other cluster requires it once an operator said so.
 
 use onward_access::{FirstKey, Keys, Required};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::access::{Command, is_required};
 use onward_statemachine::{Command as AnyCommand, secrets};
 use std::path::PathBuf;
@@ -23,6 +23,7 @@ impl Applier for Enforcement {
     const NAME: &'static str = "access";
     const ACTOR: &'static str = "node:access";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

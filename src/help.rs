@@ -48,6 +48,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "settings",
             "verify",
             "restore",
+            "recovery",
             "bundle",
         ],
     ),

@@ -212,7 +212,7 @@ const DEV_EXAMPLES: &str = "Examples:
 const RESTORE_EXAMPLES: &str = "Examples:
   onward restore north.backup --address 10.0.0.1                    restore on a new server
   onward restore north.backup --config /etc/onward.toml             use an existing configuration
-  onward restore north.backup --dir D --cluster trial --stop-apps   create a test copy of the cluster";
+  onward restore north.backup --dir D --cluster trial --drill       create a test copy that cannot act on the site";
 
 const VERIFY_EXAMPLES: &str = "Examples:
   onward verify north.backup              exit with 0 if the backup is intact, or 1 if not

@@ -7,10 +7,11 @@ use crate::founding;
 use anyhow::{Context, Result, bail};
 use clap::Args;
 use onward_access::Keys;
+use onward_api::wire::recovery::PausedWork;
 use onward_cli::Global;
 use onward_raft::{Restore, Restored};
 use onward_statemachine::backup::{Header, Reader};
-use onward_statemachine::{Command, View, access, secrets};
+use onward_statemachine::{Command, View, access, recovery, secrets};
 use serde::Serialize;
 use std::fs::File;
 use std::io::{IsTerminal, Read, Write};
@@ -52,7 +53,14 @@ pub struct Arguments {
     /// The URL that clients and other servers use to reach the HTTP API
     #[arg(long, value_name = "URL")]
     http_advertise: Option<String>,
-    /// Restore all apps in the stopped state
+    /// Create a test copy that cannot act on the site while the original cluster is running
+    ///
+    /// Apps are stopped. The copy does not serve DHCP or service addresses, control BMCs, use external databases or send
+    /// notifications. It has a new CA and rejects the tokens in the backup. `onward recovery end-drill` turns it into a
+    /// normal cluster.
+    #[arg(long)]
+    drill: bool,
+    /// Like --drill, but keep the CA and the tokens, for a cluster that will replace the original one
     #[arg(long)]
     stop_apps: bool,
     /// Restore without the recovery key: all secrets lose their values, and the cluster gets a new CA
@@ -72,6 +80,13 @@ pub struct Arguments {
     from_bucket: bool,
 }
 
+impl Arguments {
+    /// Clients of the original cluster must not mistake a drill for it.
+    fn wants_new_ca(&self) -> bool {
+        self.new_ca || self.drill
+    }
+}
+
 /// The result of a restore, as machine-readable output.
 #[derive(Debug, Serialize)]
 struct Done {
@@ -88,6 +103,12 @@ struct Done {
     services_renewed: usize,
     instances_ended: usize,
     apps_stopped: usize,
+    /// Whether the cluster does not act on the site until `onward recovery end-drill`.
+    drill: bool,
+    /// Whether the drill rejects the tokens in the backup.
+    tokens_suspended: bool,
+    /// The destructive work that was unfinished in the backup.
+    paused: Vec<PausedWork>,
     /// How many files' contents were restored.
     files: usize,
     /// How many file contents `--allow-missing-files` skipped.
@@ -120,7 +141,8 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
         cluster_name: Some(target.config.cluster.clone()),
         peer_address: target.config.peer_advertise(),
         http_url: target.config.http_advertise(),
-        stop_apps: arguments.stop_apps,
+        drill: arguments.drill || arguments.stop_apps,
+        suspend_tokens: arguments.drill,
     };
     let animated = std::io::stderr().is_terminal() && !global.quiet;
     let mut drawn = Instant::now();
@@ -213,7 +235,7 @@ impl RestoredKeys {
         if !self.requires_access && secrets::sealing_key(view)?.is_none() {
             return Ok(Vec::new());
         }
-        let sealed_ca = if arguments.new_ca {
+        let sealed_ca = if arguments.wants_new_ca() {
             None
         } else {
             header.sealed_ca.as_deref()
@@ -263,7 +285,7 @@ fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> 
             done.peer_address, done.dir
         ));
     }
-    if done.ca_kept == Some(false) && !arguments.new_ca {
+    if done.ca_kept == Some(false) && !arguments.wants_new_ca() {
         let reason = if header.sealed_ca.is_some() {
             "no recovery key was given"
         } else {
@@ -271,6 +293,13 @@ fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> 
         };
         warnings.push(format!(
             "the cluster has a new CA because {reason}. Clients that trust the old CA cannot connect until they get the new one"
+        ));
+    }
+    if header.feature_level < recovery::FEATURE_LEVEL {
+        warnings.push(format!(
+            "the feature level was raised from {} to {}, so older versions of Onward cannot run this cluster",
+            header.feature_level,
+            recovery::FEATURE_LEVEL
         ));
     }
     if done.files_in_bucket > 0 {
@@ -370,6 +399,12 @@ fn done(options: &Restore, restored: &Restored, keys: RestoredKeys, contents: &f
         services_renewed: restored.services_renewed,
         instances_ended: restored.instances_ended,
         apps_stopped: restored.apps_stopped,
+        drill: options.drill,
+        tokens_suspended: options.suspend_tokens && keys.requires_access,
+        paused: Vec::from_iter(restored.paused.iter().map(|work| PausedWork {
+            id: work.id(),
+            description: work.to_string(),
+        })),
         files: contents.restored,
         files_missing: contents.missing,
         files_in_bucket: contents.in_bucket,
@@ -410,6 +445,23 @@ fn text(done: &Done, next: &Next) -> String {
     for (count, what) in changes.into_iter().filter(|(count, _)| *count > 0) {
         text.push_str(&format!("{what}: {count}\n"));
     }
+    if !done.paused.is_empty() {
+        text.push_str(
+            "\nThis work was unfinished in the backup, and is paused until you run `onward recovery resume ID` or \
+             `onward recovery cancel ID`:\n",
+        );
+        let width = done.paused.iter().map(|work| work.id.len()).max().unwrap_or(0);
+        for PausedWork { id, description } in &done.paused {
+            text.push_str(&format!("  {id:width$}   {description}\n"));
+        }
+    }
+    if done.drill {
+        text.push_str(
+            "\nThis cluster is a restore drill. It does not serve DHCP or service addresses, control BMCs, use \
+             external databases, send notifications or take scheduled backups until you run `onward recovery \
+             end-drill`.\n",
+        );
+    }
     if let Some(key) = &done.recovery_key {
         text.push_str(&format!(
             "\nStore this new recovery key in a safe place outside the cluster. It decrypts the secrets \
@@ -427,6 +479,13 @@ fn text(done: &Done, next: &Next) -> String {
         ));
         return text;
     };
+    if done.tokens_suspended {
+        text.push_str(&format!(
+            "\nThe drill has its own CA, and rejects the tokens of the original cluster. Use its Unix socket:\n  \
+             onward --server unix:{dir}/onward.sock status\n"
+        ));
+        return text;
+    }
     let clients = if done.ca_kept == Some(true) {
         "The CA and the tokens are unchanged. If the server's address has changed, sign in again"
     } else {

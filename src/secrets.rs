@@ -2,7 +2,7 @@
 //! through an app either, whichever server runs it.
 
 use crate::config::Config;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::secrets::{Command, SERVERS_FEATURE_LEVEL, of_servers};
 use onward_statemachine::{Command as AnyCommand, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,6 +49,7 @@ impl Applier for ServerSecrets {
     const NAME: &'static str = "secrets";
     const ACTOR: &'static str = "node:secrets@{node}";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

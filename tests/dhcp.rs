@@ -65,12 +65,12 @@ impl Relay {
         }
     }
 
-    fn discover(&self, node: &Node, client: u16) -> Option<Message> {
+    pub fn discover(&self, node: &Node, client: u16) -> Option<Message> {
         let kind = DhcpOption::MessageType(MessageType::Discover);
         self.ask(node, client, vec![kind])
     }
 
-    fn request(&self, node: &Node, client: u16, address: Ipv4Addr) -> Option<Message> {
+    pub fn request(&self, node: &Node, client: u16, address: Ipv4Addr) -> Option<Message> {
         let options = vec![
             DhcpOption::MessageType(MessageType::Request),
             DhcpOption::RequestedIpAddress(address),

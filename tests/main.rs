@@ -21,6 +21,7 @@ mod dhcp;
 mod dhcp_clients;
 mod dhcp_habits;
 mod divergence;
+mod drills;
 mod drivers;
 mod etcd;
 mod exposure;

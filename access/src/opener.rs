@@ -3,7 +3,7 @@
 use crate::vault::{Vault, VaultError};
 use onward_node::{BoxFuture, CallError, Freshness, Proposal, Proposer, Reader, Secrets, Unsealed};
 use onward_statemachine::secrets::Command;
-use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome};
+use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome, recovery};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -28,11 +28,18 @@ impl Opener {
         }
     }
 
+    /// A restore drill gets no credentials of external add-ons, whichever hook or app asks for them.
+    fn check_not_withheld(&self, name: &str) -> Result<(), CallError> {
+        let refusal = self.reader.read(|view| recovery::withholds_secret(view, name));
+        refusal.map_or(Ok(()), |refusal| Err(CallError::permanent(refusal)))
+    }
+
     async fn open(
         &self,
         names: Vec<String>,
         reader: String,
     ) -> Result<BTreeMap<String, Unsealed>, CallError> {
+        names.iter().try_for_each(|name| self.check_not_withheld(name))?;
         let read = Command::Read {
             names: names.clone(),
             reader,
@@ -75,6 +82,7 @@ impl Secrets for Opener {
     }
 
     fn own(&self, name: &str) -> Result<Unsealed, CallError> {
+        self.check_not_withheld(name)?;
         self.reader.read(|view| match self.vault.open(view, name) {
             Ok(value) => Ok(Ok(Unsealed(value))),
             Err(VaultError::Fault(fault)) => Err(fault),

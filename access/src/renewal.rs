@@ -8,7 +8,7 @@
 use crate::key_ring::{KeyRing, Step};
 use crate::keys::{Keys, KeysError};
 use futures::future::join_all;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Members, NodeContext, Stream};
 use onward_statemachine::NodeId;
 use serde::{Deserialize, Serialize};
@@ -166,6 +166,7 @@ impl Applier for KeyRetirement {
     const NAME: &'static str = "keys";
     const ACTOR: &'static str = "node:keys@{node}";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = STEP_DEADLINE;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

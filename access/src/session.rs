@@ -7,8 +7,8 @@ use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, 
 use onward_statemachine::access::{
     Grants, Hash, Kind, Objects, Refusal, Verb, allows_keys, built_in, is_required, missing, reading,
 };
+use onward_statemachine::recovery;
 use onward_statemachine::services::kv::retention::Logged;
-use onward_statemachine::standby;
 use onward_statemachine::system::{self, Clock};
 use onward_statemachine::{
     Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
@@ -379,7 +379,7 @@ impl Session {
             let checked = self
                 .node
                 .reader
-                .read(|view| standby::check_revision(view, revision));
+                .read(|view| recovery::check_revision(view, revision));
             checked.map_err(PastError::Lost)?;
         }
         if let Some(at) = at {

@@ -9,7 +9,7 @@ use crate::certificates::{Authority, hex};
 use crate::keys::write_file;
 use crate::vault::{self, Key, VaultError};
 use crate::{KeyRing, Required};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Freshness, Members, NodeContext, Proposal, Stream};
 use onward_statemachine::certificates::{self, Command, SEED};
 use onward_statemachine::deployments::apps::Name;
@@ -325,6 +325,7 @@ impl Applier for SharedAuthority {
     const NAME: &'static str = "ingress authority";
     const ACTOR: &'static str = "node:certificates";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(2);
 
     async fn run_once(&mut self, _: &Pass) -> Result<Next, PassError> {

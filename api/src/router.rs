@@ -110,6 +110,7 @@ pub(crate) fn routes() -> Routes {
         cluster::backups::routes,
         cluster::members::routes,
         cluster::standby::routes,
+        cluster::recovery::routes,
         files::offload::routes,
         cluster::status::routes,
         cluster::upgrades::routes,

@@ -76,6 +76,9 @@ commands! {
         /// Show the standby site's lag, and switch to that site
         #[command(subcommand, after_help = examples!["standby status", "standby activate", "standby activate --force"])]
         Standby(cluster::standby::Command) => cluster::standby::run,
+        /// End a restore drill, and resume or cancel the work that a restore paused
+        #[command(subcommand, after_help = examples!["recovery status", "recovery resume reboot/3", "recovery end-drill"])]
+        Recovery(cluster::recovery::Command) => cluster::recovery::run,
         /// Register and list machines and manage their lifecycle
         #[command(subcommand, visible_alias = "machines", after_help = examples![
             "machine list -l zone=east --field role=worker",

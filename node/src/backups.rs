@@ -60,6 +60,8 @@ pub struct ScheduleStatus {
     pub kept: usize,
     /// The newest backup.
     pub newest: Option<ScheduledBackup>,
+    /// Whether the destination is on this host, so that the backups are lost with it.
+    pub is_local: bool,
     /// Whether this node is taking a backup.
     pub running: bool,
     /// The number of backups that this node took since it started.

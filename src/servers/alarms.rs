@@ -6,6 +6,7 @@ use onward_api::Dependencies;
 use onward_appliers_notifications::{Deliveries, QuorumWatch, Sender, Survey, Tracker};
 use onward_node::{BoxFuture, ChannelTester, Live, NodeContext, applier};
 use onward_statemachine::alarms::Channel;
+use onward_statemachine::recovery;
 use std::sync::Arc;
 
 /// Tests channels with the settings in force.
@@ -16,6 +17,9 @@ struct Tester {
 
 impl ChannelTester for Tester {
     fn test(&self, channel: Channel) -> BoxFuture<'_, Result<(), String>> {
+        if self.context.reader.read(recovery::is_drill) {
+            return Box::pin(async { Err(recovery::Refusal::Drill.to_string()) });
+        }
         let config = self.config.get();
         let sender = Sender {
             config: config.alarms.clone(),

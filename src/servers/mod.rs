@@ -48,10 +48,10 @@ use onward_servers_git::Repositories;
 use onward_servers_ingress::Drain;
 use onward_servers_tftp as tftp;
 use onward_servers_zeo as zeo;
-use onward_statemachine::Command;
 use onward_statemachine::deployments::pools;
 use onward_statemachine::machines::{netboot, networks};
 use onward_statemachine::settings::{Values, site};
+use onward_statemachine::{Command, recovery};
 use parts::Parts;
 use rustls::ServerConfig;
 use service_ports::ServicePorts;
@@ -61,7 +61,7 @@ use tokio::net::{TcpListener, UdpSocket};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// How often a node checks whether it has become an observer or a voter.
+/// How often a node checks whether it has become an observer or a voter, or a drill has ended.
 const ROLE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A node whose log runs, and on which servers and appliers are started.
@@ -379,8 +379,8 @@ impl Node {
         self.spawn(async move { config.follow(part, |part| work(part, context.clone())).await });
     }
 
-    /// As [`Node::follow`], but not while this node is an observer.
-    fn follow_unless_observer<P, F>(
+    /// As [`Node::follow`], but not while this node is an observer or the cluster is a restore drill.
+    fn follow_if_serving_site<P, F>(
         &self,
         part: fn(&Config) -> Option<P>,
         work: impl Fn(P, NodeContext) -> F + Send + Sync + 'static,
@@ -390,16 +390,17 @@ impl Node {
     {
         let (config, context) = (self.config.clone(), self.context.clone());
         self.spawn(async move {
-            let until_observer_is = async |wanted: bool| {
-                while context.cluster.is_observer() != wanted {
+            let is_serving = || !context.cluster.is_observer() && !context.reader.read(recovery::is_drill);
+            let until_serving_is = async |wanted: bool| {
+                while is_serving() != wanted {
                     tokio::time::sleep(ROLE_INTERVAL).await;
                 }
             };
             loop {
-                until_observer_is(false).await;
+                until_serving_is(true).await;
                 tokio::select! {
                     () = config.follow(part, |part| work(part, context.clone())) => {}
-                    () = until_observer_is(true) => {}
+                    () = until_serving_is(false) => {}
                 }
             }
         });
@@ -438,15 +439,15 @@ impl Node {
         files: Arc<dyn FileStore>,
     ) {
         let http_port = self.layers.own.http.listen.port();
-        self.follow_unless_observer(
+        self.follow_if_serving_site(
             |config| Some((config.dhcp.clone(), config.boot.loaders.clone())),
             move |settings, context| dhcp::serve(dhcp.clone(), settings, http_port, context),
         );
-        self.follow_unless_observer(
+        self.follow_if_serving_site(
             |config| config.dhcp.ipv6.then(|| config.dhcp.clone()),
             move |settings, context| dhcp::v6::serve(dhcp6.clone(), settings, context),
         );
-        self.follow_unless_observer(
+        self.follow_if_serving_site(
             |config| Some(config.boot.networks.clone()),
             move |networks, context| tftp::serve(tftp.clone(), networks, files.clone(), context),
         );

@@ -1,7 +1,7 @@
 //! Puts the settings of the log in force on this server, and reports how it stands to them.
 
 use super::{InForce, Layers};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::settings::{self, Command, FEATURE_LEVEL, Objection, Report, Site};
 use onward_statemachine::{Command as AnyCommand, Millis, NodeId};
 use std::time::Duration;
@@ -88,6 +88,7 @@ impl Applier for Follower {
     const NAME: &'static str = "settings";
     const ACTOR: &'static str = "node:settings@{node}";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(2);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -9,7 +9,7 @@ use crate::deployments::instances;
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
-use crate::{secrets, teams};
+use crate::{recovery, secrets, teams};
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -252,6 +252,9 @@ fn run(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, R
 
 /// Runs one command: decide on the current state, then evolve event by event.
 fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
+    if let Some(refusal) = recovery::check_command(txn, command)? {
+        return Err(Stop::Refuse(Refusal::Recovery(refusal)));
+    }
     let accepted = decide(txn, ctx, command)?;
     evolve_all(txn, ctx, &accepted.events)?;
     Ok(accepted)

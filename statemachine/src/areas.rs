@@ -83,6 +83,8 @@ areas! {
     Upgrades: upgrades;
     /// Alarms and their notifications.
     Alarms: alarms;
+    /// Restores, drills and paused work.
+    Recovery: recovery;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

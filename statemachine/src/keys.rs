@@ -319,3 +319,10 @@ pub const COMMITS: u8 = 0x92;
 
 /// The open pull requests of an app's repository, by app.
 pub const PULL_REQUESTS: u8 = 0xb0;
+
+/// Restores and forced activations, by revision.
+pub const RECOVERIES: u8 = 0xa8;
+/// The last of them, one row.
+pub const LAST_RECOVERY: u8 = 0xa9;
+/// The work that a restore has paused, by ID.
+pub const PAUSED_WORK: u8 = 0xaa;

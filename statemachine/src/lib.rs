@@ -37,6 +37,7 @@ mod log;
 pub mod machines;
 pub mod objects;
 pub mod prefetch;
+pub mod recovery;
 pub mod secrets;
 pub mod services;
 pub mod settings;

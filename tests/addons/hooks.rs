@@ -106,7 +106,7 @@ impl Drop for Process {
     }
 }
 
-pub(super) struct Addon {
+pub struct Addon {
     /// Declared first, so that it stops before its directory is deleted.
     server: Option<Process>,
     service: &'static Service,
@@ -395,7 +395,7 @@ fn create_site_admin(server: &Addon) -> String {
 }
 
 /// A PostgreSQL server outside of any cluster, and its administrator's URL.
-pub(super) fn site_postgres() -> (Addon, String) {
+pub fn site_postgres() -> (Addon, String) {
     let server = Addon::managed(&POSTGRES, "site_server");
     let url = create_site_admin(&server);
     (server, url)

@@ -1,4 +1,4 @@
 //! Add-ons with real servers.
 
-mod hooks;
+pub mod hooks;
 mod postgres;

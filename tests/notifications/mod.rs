@@ -2,7 +2,7 @@
 
 mod alertmanager;
 mod mailpit;
-mod receiver;
+pub mod receiver;
 
 use crate::running::{json, told};
 use crate::support::command::{run, said, words};

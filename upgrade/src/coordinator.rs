@@ -3,7 +3,7 @@
 use crate::plan::{Action, Agent, Server, Site};
 use crate::{Config, content, version_in};
 use onward_api_client::client::Client;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Files, Member};
 use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::upgrades::{self, Command, HOLDER, Phase, Progress, Step, Upgrade};
@@ -30,6 +30,7 @@ impl Applier for Coordinator {
     const NAME: &'static str = "upgrade";
     const ACTOR: &'static str = "applier:upgrade@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -2,7 +2,7 @@
 
 use crate::{Config, NODE_TIMEOUT_MS, Policy, digest_of};
 use onward_node::Files;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::upgrades::{self, Options, Phase};
 use onward_statemachine::{Outcome, Stop};
 use onward_upgrade_release::{File, Source};
@@ -28,6 +28,7 @@ impl Applier for Poller {
     const NAME: &'static str = "release polling";
     const ACTOR: &'static str = "applier:upgrade@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

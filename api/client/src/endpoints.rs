@@ -74,6 +74,10 @@ declare! {
     CLUSTER_TRANSFER = POST "/v1/cluster/transfer";
     STANDBY_GET = GET "/v1/standby";
     STANDBY_ACTIVATE = POST "/v1/standby/activate";
+    RECOVERY_GET = GET "/v1/recovery";
+    RECOVERY_END_DRILL = POST "/v1/recovery/end-drill";
+    RECOVERY_RESUME = POST "/v1/recovery/resume";
+    RECOVERY_CANCEL = POST "/v1/recovery/cancel";
     UPGRADE_GET = GET "/v1/cluster/upgrade";
     UPGRADE_START = POST "/v1/cluster/upgrade";
     UPGRADE_CHECK = POST "/v1/cluster/upgrade/check";

@@ -64,6 +64,8 @@ codes!(access::Refusal {
     TeamNotFound => 404 "token_team_not_found",
     /// The settings no longer give the single sign-on session any role.
     SessionSuspended => 401 "session_suspended",
+    /// The cluster is a restore drill, which rejects the tokens in its backup.
+    TokenSuspended => 401 "token_suspended",
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {

@@ -80,8 +80,9 @@ const PAGES: [(&str, &str, &str); 15] = [
 
 /// More specific sections of the manual, by topic and wording. The first match counts.
 #[rustfmt::skip]
-const SECTIONS: [(&str, &str, &str); 27] = [
+const SECTIONS: [(&str, &str, &str); 28] = [
     ("members", "is damaged", "troubleshooting.md#damaged-database"),
+    ("backups", "`onward recovery ", "disaster-recovery.md#restore-drills-and-paused-work"),
     ("members", "upgrade", "upgrade.md"),
     ("members", "observer", "standby-site.md#monitor-the-lag"),
     ("members", "no quorum", "troubleshooting.md#quorum-is-lost"),

@@ -18,7 +18,7 @@ use http::{HeaderMap, HeaderName, HeaderValue, header};
 use onward_node::PastError;
 use onward_statemachine::journal::{self, Compacted, Page, Record};
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::standby;
+use onward_statemachine::recovery;
 use onward_statemachine::{Event, Fault, Revision, View};
 use serde::Serialize;
 use std::convert::Infallible;
@@ -123,7 +123,7 @@ pub(crate) fn check_position(app: &App, after: Option<Revision>) -> Result<(), P
     let checked = app
         .dependencies
         .reader
-        .read(|view| standby::check_revision(view, after));
+        .read(|view| recovery::check_revision(view, after));
     Ok(checked.map_err(PastError::Lost)?)
 }
 

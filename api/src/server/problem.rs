@@ -96,7 +96,7 @@ macro_rules! refusals {
 refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
-    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades, Alarms
+    Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades, Alarms, Recovery
 }
 
 /// Every code that the API answers with, those of the edge first.
@@ -170,7 +170,7 @@ edge_codes! {
     OBJECTS_OTHER = 409 "objects_other";
     /// The requested history is no longer retained.
     COMPACTED = 410 "compacted";
-    /// The revision was lost in a forced activation of the standby site.
+    /// The revision was lost in a restore or a forced activation of the standby site.
     REVISION_LOST = 410 "revision_lost";
     /// The server is an observer and accepts no writes.
     OBSERVER_READ_ONLY = 503 "observer_read_only";

@@ -30,6 +30,7 @@ const DAY_MS: u64 = 24 * 3_600_000;
 /// Counts everything, as it is at `now`.
 pub(super) fn census(view: &dyn View, now: Millis, raised: &mut Collector) -> Result<Summary, Fault> {
     let mut summary = Summary::default();
+    raised.raise("backups", Warning, crate::cluster::recovery::alarms(view)?);
     let (agents, alarms) = crate::deployments::agents::census(view)?;
     summary.agents = agents;
     raised.raise_few("agents", Warning, alarms, "onward node list");

@@ -108,6 +108,9 @@ async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
     }
     reports.add_to(summary);
     summary
+        .notes
+        .extend(crate::cluster::backups::local_destination(&app));
+    summary
         .alarms
         .extend(endings::alarm(&app).map(|text| Alarm::new("access", text)));
     summary.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));

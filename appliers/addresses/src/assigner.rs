@@ -1,7 +1,7 @@
 //! Chooses the holders of floating addresses.
 
 use crate::{IDLE_INTERVAL, INTERVAL};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::services::addresses::{self, Command, Holder, Mode};
 use onward_statemachine::{Command as AnyCommand, NodeId};
 use std::collections::BTreeMap;
@@ -37,6 +37,7 @@ impl Applier for Assigner {
     const NAME: &'static str = "floating addresses";
     const ACTOR: &'static str = "applier:addresses";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = INTERVAL;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -4,7 +4,7 @@ use crate::announce::announce;
 use crate::kernel::{Interface, Kernel};
 use crate::role::{Role, role};
 use crate::{CONFIRM_MAX, IDLE_INTERVAL, INTERVAL};
-use onward_node::applier::{self, Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{self, Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Freshness, NodeContext, Proposal};
 use onward_statemachine::services::addresses::{self, Command, Holder, Mode, ServiceAddress, Spec};
 use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Revision};
@@ -51,6 +51,7 @@ impl Applier for Shared {
     const NAME: &'static str = "service addresses";
     const ACTOR: &'static str = "applier:addresses@{node}";
     const SCOPE: Scope = Scope::ActiveSite;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = INTERVAL;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

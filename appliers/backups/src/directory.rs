@@ -2,6 +2,7 @@
 
 use crate::destination::Name;
 use anyhow::{Context, Result};
+use nix::sys::statfs::{self, FsType};
 use onward_node::permissions::shut;
 use onward_statemachine::backup::files_folder;
 use std::fmt;
@@ -14,6 +15,17 @@ use uuid::Uuid;
 
 /// How old an unfinished backup of another node is when it is deleted.
 const STALE: Duration = Duration::from_secs(24 * 60 * 60);
+
+const LOCAL_FILE_SYSTEMS: [FsType; 7] = [
+    statfs::EXT4_SUPER_MAGIC,
+    statfs::BTRFS_SUPER_MAGIC,
+    statfs::F2FS_SUPER_MAGIC,
+    statfs::OVERLAYFS_SUPER_MAGIC,
+    statfs::TMPFS_MAGIC,
+    // XFS and ZFS.
+    FsType(0x5846_5342),
+    FsType(0x2fc1_2fc1),
+];
 
 /// A directory.
 pub struct Directory(PathBuf);
@@ -28,6 +40,13 @@ pub struct Upload {
 impl Directory {
     pub fn new(path: &Path) -> Directory {
         Directory(path.to_owned())
+    }
+
+    /// Whether the directory is known to be on this host, and not on a network file system.
+    pub async fn is_local(&self) -> bool {
+        let path = self.0.clone();
+        let found = tokio::task::spawn_blocking(move || statfs::statfs(&path).map(|it| it.filesystem_type()));
+        matches!(found.await, Ok(Ok(kind)) if LOCAL_FILE_SYSTEMS.contains(&kind))
     }
 
     pub async fn list(&self) -> Result<Vec<Name>> {

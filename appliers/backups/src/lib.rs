@@ -111,6 +111,10 @@ impl Scheduled {
     async fn look(&self, cluster: uuid::Uuid, needed: bool) -> Result<Vec<Name>> {
         let found = self.asked(self.destination.list(cluster, needed)).await?;
         let names = of_cluster(found, cluster, horizon_ms(self.now(), self.interval));
+        if let Destination::Directory(directory) = &self.destination {
+            let is_local = self.asked(directory.is_local()).await;
+            self.state().is_local = is_local;
+        }
         self.state().see(&names, Instant::now());
         Ok(names)
     }
@@ -200,6 +204,7 @@ impl Scheduled {
                 taken_at: Millis(name.taken_at_ms),
                 age_ms,
             }),
+            is_local: state.is_local,
             running: state.running,
             taken: state.taken,
             failures: state.failures,

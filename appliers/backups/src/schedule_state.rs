@@ -30,6 +30,8 @@ pub struct ScheduleState {
     pub unseen: Option<String>,
     /// The error of the last attempt at a backup.
     pub untaken: Option<String>,
+    /// Whether the destination is on this host.
+    pub is_local: bool,
 }
 
 /// A backup, and since when this node knows of it.
@@ -52,6 +54,7 @@ impl ScheduleState {
             asked: None,
             unseen: None,
             untaken: None,
+            is_local: false,
         }
     }
 

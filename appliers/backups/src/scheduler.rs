@@ -1,7 +1,7 @@
 //! The applier that keeps to the schedule of backups.
 
 use crate::{Scheduled, apps};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -58,6 +58,7 @@ impl Applier for Scheduler {
     const NAME: &'static str = "backups";
     const ACTOR: &'static str = "applier:backups@{node}";
     const SCOPE: Scope = Scope::ActiveSite;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

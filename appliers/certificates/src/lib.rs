@@ -23,7 +23,7 @@ pub use config::Config;
 use failure::Failure;
 use hosts::Hosts;
 use onward_access::SiteCertificates;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::certificates::{self, Certificate, Command};
 use onward_statemachine::deployments;
 use onward_statemachine::{Command as AnyCommand, Millis, Revision};
@@ -293,6 +293,7 @@ impl Applier for Orders {
     const NAME: &'static str = "certificates";
     const ACTOR: &'static str = "applier:certificates";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -2,7 +2,7 @@
 
 use crate::config::Apps;
 use crate::scheduler::LostAfter;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Agents, Freshness, Live};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::{self, nodes};
@@ -192,6 +192,7 @@ impl Applier for AgentLiveness {
     const NAME: &'static str = "agent heartbeats";
     const ACTOR: &'static str = "applier:agents@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

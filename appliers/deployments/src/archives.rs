@@ -1,7 +1,7 @@
 //! Releases the source archives and images that no release needs, and the backups that have expired.
 
 use onward_node::Freshness;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner_builds::Builds;
 use onward_servers_registry::holds::{self, Part};
 use onward_statemachine::deployments::{apps, data, instances, releases};
@@ -27,6 +27,7 @@ impl Applier for ArchiveCleanup {
     const NAME: &'static str = "archive cleanup";
     const ACTOR: &'static str = crate::ACTOR;
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(600);
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 

@@ -326,6 +326,7 @@ impl Deployments {
             Arc::clone(&context.reader),
         );
         let post_deploy = PostDeploy::new(self.apps_config.clone());
+        let orphans = addons::Orphans(self.apps_config.clone());
         [
             tokio::spawn(self.host.serve(ingress, drain, &context.tasks, stop.clone())),
             tokio::spawn(async move {
@@ -343,6 +344,7 @@ impl Deployments {
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
                     () = Box::pin(drive(addons, context.clone())) => {}
+                    () = Box::pin(drive(orphans, context.clone())) => {}
                     () = Box::pin(drive(post_deploy, context.clone())) => {}
                 }
             }),

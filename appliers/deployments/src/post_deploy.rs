@@ -2,7 +2,7 @@
 
 use crate::config::Apps;
 use onward_node::Live;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_runner_host::hooks::Hook;
 use onward_statemachine::deployments::apps::{self, Name};
@@ -45,6 +45,7 @@ impl Applier for PostDeploy {
     const NAME: &'static str = "post-deploy hook";
     const ACTOR: &'static str = crate::ACTOR;
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 

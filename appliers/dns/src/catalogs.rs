@@ -1,7 +1,7 @@
 //! Catalog zones (RFC 9432): the cluster lists its zones in one for its secondaries, and follows the zones that those of
 //! other servers list.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{Config, one, target_of};
 use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, RrsetKey, Set, Zone, kind};
 use onward_statemachine::{Command as AnyCommand, Fault, Outcome, Revision, View, every};
@@ -185,6 +185,7 @@ impl Applier for Catalogs {
     const NAME: &'static str = "catalog zones";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -1,7 +1,7 @@
 //! Periodic maintenance of zones, on the leader: renews signatures, rolls keys over, and removes records that belong to
 //! no zone.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{apex, one};
 use onward_statemachine::dns::zones::{
     self, Command, Data, Name, Node, SIGNED_FOR, Signing, SigningKey, Stage, Zone, kind,
@@ -22,6 +22,7 @@ impl Applier for Maintenance {
     const NAME: &'static str = "zone maintenance";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(10);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(30);
 

@@ -2,7 +2,7 @@
 
 use domain::base::iana::{Opcode, Rcode, Rtype};
 use domain::base::message_builder::MessageBuilder;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{Server, domain};
 use onward_statemachine::dns::zones::{self, Name};
 use onward_statemachine::machines::registry;
@@ -80,6 +80,7 @@ impl Applier for Notifier {
     const NAME: &'static str = "zone notifications";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

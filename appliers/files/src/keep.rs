@@ -5,7 +5,7 @@ use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
 use futures::{StreamExt, stream};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{FilesError, Freshness};
 use onward_statemachine::files::{self, Digest, Total, bucket};
 use onward_statemachine::{Revision, standby};
@@ -49,6 +49,7 @@ impl Applier for Replication {
     const NAME: &'static str = "files";
     const ACTOR: &'static str = "applier:files@{node}";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = RETRY;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -2,12 +2,12 @@
 //! unreachable, and a retiring machine's agent is drained and then removed.
 
 use crate::set_state;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances, nodes};
 use onward_statemachine::machines::registry::{self, Machine, Serial, State};
-use onward_statemachine::{Command, Fault, Millis, NodeId, View};
+use onward_statemachine::{Command, Fault, Millis, NodeId, View, recovery};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -74,6 +74,7 @@ impl Applier for MachineAgents {
     const NAME: &'static str = "agents of machines";
     const ACTOR: &'static str = "applier:machines";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
@@ -91,6 +92,8 @@ fn plan(view: &dyn View, now: Millis) -> Result<Plan, Fault> {
     for (node, agent) in agents::list(view)? {
         let Some(serial) = &agent.machine else { continue };
         match registry::get(view, serial)? {
+            Some(machine)
+                if machine.status.state == State::Retiring && recovery::pauses_machine(view, &machine)? => {}
             Some(machine) if machine.status.state == State::Retiring => {
                 retire(view, &mut plan, (node, &agent), serial, now)?;
             }

@@ -2,7 +2,7 @@
 //! A machine with an agent is drained first.
 
 use crate::agents::{DRAIN_ALARM_MS, Workload, listed};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::progress::{self, Stage};
@@ -19,6 +19,7 @@ impl Applier for Reboots {
     const NAME: &'static str = "reboots";
     const ACTOR: &'static str = "applier:reboots";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

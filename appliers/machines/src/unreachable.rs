@@ -2,7 +2,7 @@
 //! silent.
 
 use crate::set_state;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::agents;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Machine, State};
@@ -21,6 +21,7 @@ impl Applier for SilentMachines {
     const NAME: &'static str = "silent machines";
     const ACTOR: &'static str = "applier:machines";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -4,7 +4,7 @@
 use crate::Sender;
 use crate::message::Message;
 use futures::future::join_all;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::alarms::{self, Active, Change, Channel, Notification, Transport};
 use onward_statemachine::{Command, Fault, Millis, Revision, View};
 use std::collections::BTreeMap;
@@ -49,7 +49,7 @@ impl Deliveries {
                 channel.spec.transport == Transport::Alertmanager && now >= attempts.refresh_at;
             let (queued, through) = pass.read(|view| due(view, channel, now, group_ms));
             let message = if !queued.is_empty() {
-                Message::queued(channel, queued)
+                pass.read(|view| Message::queued(view, channel, queued))
             } else if is_refresh_due {
                 attempts.refresh_at = Millis(now.0 + REFRESH_MS);
                 Message::direct(pass.read(|view| ongoing(view, channel, now)))
@@ -121,6 +121,7 @@ impl Applier for Deliveries {
     const NAME: &'static str = "notifications";
     const ACTOR: &'static str = "applier:notifications";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -2,7 +2,7 @@
 
 use chrono::{DateTime, SecondsFormat};
 use onward_statemachine::alarms::{Alarm, Change, Channel, Notification, Severity};
-use onward_statemachine::{Millis, Span};
+use onward_statemachine::{Fault, Millis, Span, View, recovery};
 use reqwest::Url;
 
 /// The maximum number of notifications that a message for people spells out.
@@ -104,12 +104,24 @@ pub(crate) fn timing(Notification { change, alarm, at }: &Notification) -> Strin
 }
 
 impl Message {
-    pub(crate) fn queued(channel: &Channel, queued: Vec<(u64, Notification)>) -> Self {
-        let identified = |(number, notification)| (format!("{}-{number}", channel.created), notification);
-        Message {
-            notifications: queued.into_iter().map(identified).collect(),
-            dropped: channel.dropped(),
+    /// A restored cluster repeats the numbers that the original one used after the backup. The revision of the restore tells
+    /// them apart, and notifications that were already queued keep their IDs.
+    pub(crate) fn queued(
+        view: &dyn View,
+        channel: &Channel,
+        queued: Vec<(u64, Notification)>,
+    ) -> Result<Self, Fault> {
+        let mut notifications = Vec::new();
+        for (number, notification) in queued {
+            let series = channel
+                .created
+                .max(recovery::skipped_before(view, notification.at)?);
+            notifications.push((format!("{series}-{number}"), notification));
         }
+        Ok(Message {
+            notifications,
+            dropped: channel.dropped(),
+        })
     }
 
     /// A message that does not come from a queue.

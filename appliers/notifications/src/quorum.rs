@@ -5,7 +5,7 @@ use crate::Sender;
 use crate::deliveries::REFRESH_MS;
 use crate::message::{Message, site_alarm};
 use futures::future::join_all;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Millis;
 use onward_statemachine::alarms::{self, Alarm, Change, Notification, Severity, Spec, Transport};
 use std::collections::BTreeMap;
@@ -63,6 +63,7 @@ impl Applier for QuorumWatch {
     const NAME: &'static str = "quorum notifications";
     const ACTOR: &'static str = "applier:notifications";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

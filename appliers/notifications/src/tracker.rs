@@ -3,7 +3,7 @@
 //! Only the leader records. The other servers watch too, so that they know the age of an alarm that is not in the log.
 
 use crate::{Config, deploys};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{BoxFuture, FirstSeen};
 use onward_statemachine::alarms::{self, Active, Alarm, Silence};
 use onward_statemachine::{Command, Millis};
@@ -81,6 +81,7 @@ impl Applier for Tracker {
     const NAME: &'static str = "alarms";
     const ACTOR: &'static str = "applier:alarms";
     const SCOPE: Scope = Scope::EveryNode;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

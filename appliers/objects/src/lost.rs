@@ -1,6 +1,6 @@
 //! Aborts the transactions of nodes that are out of contact, so that nobody waits for their clients.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::{Command, Revision, objects};
 use std::time::Duration;
 
@@ -16,6 +16,7 @@ impl Applier for LostTransactions {
     const NAME: &'static str = "lost transactions";
     const ACTOR: &'static str = "applier:objects@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_millis(250);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

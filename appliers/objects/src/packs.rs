@@ -7,7 +7,7 @@
 
 use crate::blobs;
 use crate::live_set::LiveSet;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{FileStore, FilesError};
 use onward_statemachine::objects::{self, About, Command, Pack, Refusal, Storage, Tid};
 use onward_statemachine::{
@@ -45,6 +45,7 @@ impl Applier for Packs {
     const NAME: &'static str = "packs";
     const ACTOR: &'static str = "applier:objects@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(60);
 

@@ -1,7 +1,7 @@
 //! Runs the health checks of service instances on the leader, and logs only changes of health.
 
 use crate::probe;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::services::catalog::{self, BULK_MAX, Check, CheckResult, Health, Id, Instance};
 use onward_statemachine::{Command, Fault, Revision, View};
 use std::collections::BTreeMap;
@@ -125,6 +125,7 @@ impl Applier for Checks {
     const NAME: &'static str = "service checks";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = LIST_INTERVAL;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -1,6 +1,6 @@
 //! Compacts the versions of keys that are older than the retention, and deletes compacted versions in small steps.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Command;
 use onward_statemachine::services::kv::{self, versions};
 use std::time::Duration;
@@ -18,6 +18,7 @@ impl Applier for Compaction {
     const NAME: &'static str = "kv-compaction";
     const ACTOR: &'static str = "applier:kv@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(2);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

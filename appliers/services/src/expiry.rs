@@ -11,7 +11,7 @@
 //! Invariant: after any period in which renewal was impossible, an instance has a full TTL (at most [`GRACE_MAX`])
 //! to renew before it expires.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::services::catalog::{self, BULK_MAX, Due, TTL_MS_MIN};
 use onward_statemachine::{Command, Fault, Millis, View, system};
 use std::time::Duration;
@@ -44,6 +44,7 @@ impl Applier for Expiry {
     const NAME: &'static str = "expiry";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = LOOK;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

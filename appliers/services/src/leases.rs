@@ -1,7 +1,7 @@
 //! Expires the leases of the key-value store, with the same grace period for a new leader as in [`crate::Expiry`].
 
 use crate::GRACE_MAX;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Command;
 use onward_statemachine::services::kv::{self, leases};
 use std::time::Duration;
@@ -16,6 +16,7 @@ impl Applier for LeaseExpiry {
     const NAME: &'static str = "kv-leases";
     const ACTOR: &'static str = "applier:kv@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

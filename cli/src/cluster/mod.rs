@@ -3,6 +3,7 @@
 mod backup;
 pub(crate) mod invite;
 mod member;
+pub(crate) mod recovery;
 pub(crate) mod standby;
 mod status;
 mod upgrade;

@@ -1,7 +1,8 @@
 //! Runs the passes of an applier.
 
-use super::{Applier, Next, Pass, Scope};
+use super::{Applier, Next, Pass, Reach, Scope};
 use crate::{NodeContext, Role};
+use onward_statemachine::recovery;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -21,7 +22,9 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
                 pass.set_alarms("members", std::iter::empty());
             }
             pass.led_for = leadership.observe(Instant::now(), term);
+            let is_held = A::REACH == Reach::Outside && pass.read(recovery::is_drill);
             let next = match A::SCOPE {
+                _ if is_held => Next::new("held: this cluster is a restore drill"),
                 Scope::Leader if !pass.leads() => Next::new("idle: this task runs only on the leader"),
                 Scope::ActiveSite if pass.context.cluster.is_observer() => {
                     Next::new("idle: this node is an observer")
@@ -110,6 +113,7 @@ mod tests {
         const NAME: &'static str = "probe";
         const ACTOR: &'static str = "applier:probe@{node}";
         const SCOPE: Scope = Scope::Leader;
+        const REACH: Reach = Reach::Outside;
         const INTERVAL: Duration = Duration::from_secs(10);
 
         async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
@@ -154,5 +158,30 @@ mod tests {
         assert_eq!(task().state, "idle: this task runs only on the leader");
         node.set_role(Role::Leader);
         assert_eq!(calls_within(10).await, ["pass"]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_drill_holds_an_applier_that_acts_outside_until_it_ends() {
+        let node = SingleNode::newest();
+        node.accept(Command::Recovery(recovery::Command::Begin {
+            cause: recovery::Cause::Restore,
+            shared: Revision(1),
+            serial: 1,
+            drill: Some(recovery::Drill {
+                suspends_tokens: None,
+            }),
+        }));
+        let (context, (sender, calls)) = (node.context(), mpsc::channel());
+        tokio::spawn(drive(Probe(sender), context.clone()));
+        sleep(Duration::from_secs(65)).await;
+        assert_eq!(calls.try_iter().count(), 0);
+        assert_eq!(
+            context.tasks.status()[0].state,
+            "held: this cluster is a restore drill"
+        );
+
+        node.accept(Command::Recovery(recovery::Command::EndDrill));
+        sleep(Duration::from_secs(10)).await;
+        assert_eq!(calls.try_recv(), Ok("pass"));
     }
 }

@@ -1,7 +1,7 @@
 //! Appliers: the loops that roll the world forward to what the log says.
 //!
 //! An [`Applier`] does one pass: it reads what should be, plans, acts and reports. [`drive`] runs the passes, and alone knows
-//! whether this node leads, when to wake, how long to pause after a failure, who signs commands, and what
+//! whether this node leads, what a restore drill holds, when to wake, how long to pause after a failure, who signs commands, and what
 //! `onward cluster status -o wide` shows. An applier holds no state that matters: any pass may be cut short, or done twice.
 
 mod driver;
@@ -19,6 +19,7 @@ pub trait Applier: Send + 'static {
     /// The author of its commands in the journal; `{node}` stands for the id of this node.
     const ACTOR: &'static str;
     const SCOPE: Scope;
+    const REACH: Reach;
     /// The usual time between two passes, the pause after one that failed, and how soon a new leader begins.
     const INTERVAL: Duration;
     /// How long a command is tried, also across a change of the leader.
@@ -43,6 +44,16 @@ pub enum Scope {
     /// Every node except the observers.
     ActiveSite,
     EveryNode,
+}
+
+/// What an applier can affect. A restored copy has the addresses and credentials of the original cluster, so a restore
+/// drill runs only the appliers that stay within the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// It changes only this cluster's state and nodes. It may read from other systems.
+    Cluster,
+    /// It changes, logs in to or notifies other systems, or requests that from an applier that does.
+    Outside,
 }
 
 /// Why a pass ended early, in words for an operator.

@@ -1,7 +1,7 @@
 //! Converts a data directory in place after a forced activation of the standby site, before the node starts.
 //!
 //! The activated node keeps its state and its ID, and continues as a new cluster, much as after a restore. Its revisions skip
-//! [`FORK_GAP`], so that none of them can be mistaken for a revision of the old site. The other observers discard their
+//! ahead, so that none of them can be mistaken for a revision of the old site. The other observers discard their
 //! state. A marker file is deleted last, and an interrupted conversion is repeated.
 
 use super::restore::{RestoreError, begin_log};
@@ -16,9 +16,9 @@ use crate::platform::marker_file;
 use crate::platform::runtime::blocking;
 use crate::types::Membership;
 use onward_statemachine::mutant::{self, Mutant};
-use onward_statemachine::objects::{self, Metadata, VoteRequest};
-use onward_statemachine::standby::{self, FORK_GAP, Fork};
-use onward_statemachine::{Actor, Command, NodeId, Reply, Revision, system};
+use onward_statemachine::recovery::{self, Cause};
+use onward_statemachine::standby::{self, Fork};
+use onward_statemachine::{Actor, Command, NodeId, Revision, system};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 use uuid::Uuid;
@@ -124,6 +124,7 @@ fn activate(
         actor,
         reason: "the standby site was activated",
         last: standing.applied.ok_or("this node has no data")?,
+        copied_at: None,
     };
     let mut settling = Settling::new(dir, &*disk, environment.clock.now(), origin, former.node)?;
     let cluster = cluster_id.to_string();
@@ -132,7 +133,6 @@ fn activate(
         None => record_fork(&mut settling, membership, former, cluster)?,
     };
     settling.adapt()?;
-    advance_storages(&mut settling, &fork)?;
     let stays = |id: u64| id == former.node.0 || fork.followers.contains(&NodeId(id));
     let nodes = membership.nodes().filter(|(id, _)| stays(**id));
     settling.become_member(nodes.map(|(id, node)| (*id, node.clone())).collect())?;
@@ -167,52 +167,8 @@ fn record_fork(
             .map(|(id, member)| (NodeId(*id), member.peer.clone()))
             .collect(),
     };
-    settling.last.index += FORK_GAP;
-    settling.land(Command::System(system::Command::Fork { fork: fork.clone() }))?;
+    let drill = settling.disk.read(recovery::drill)?;
+    let record = Command::System(system::Command::Fork { fork: fork.clone() });
+    settling.skip_revisions(Cause::ForcedActivation, drill, vec![record])?;
     Ok(fork)
-}
-
-/// A ZEO client refuses a server whose last transaction is older than its cache, so each storage gets an empty one.
-fn advance_storages(settling: &mut Settling<'_>, fork: &Fork) -> Result<(), RestoreError> {
-    let before = Revision(settling.last.index);
-    for owner in fork.former_members.keys().copied().chain([fork.node]) {
-        settling.land(Command::Objects(objects::Command::Abandon { owner, before }))?;
-    }
-    for (storage, _) in settling
-        .disk
-        .read(|view| objects::storages(view, None, usize::MAX))?
-        .items
-    {
-        let vote = objects::Command::Vote {
-            storage,
-            transaction: None,
-            owner: fork.node,
-            pieces: Vec::new(),
-            ballot: VoteRequest {
-                metadata: Metadata {
-                    description: b"activation of the standby site".to_vec(),
-                    ..Metadata::default()
-                },
-                tid: None,
-                ops: Vec::new(),
-                blobs: Vec::new(),
-            },
-        };
-        let finished = settling
-            .land(Command::Objects(vote))
-            .and_then(|reply| match reply {
-                Reply::Objects(objects::Reply::Voted { transaction, .. }) => {
-                    settling.land(Command::Objects(objects::Command::Finish {
-                        storage,
-                        transaction,
-                    }))
-                }
-                reply => Ok(reply),
-            });
-        // A storage that is being imported accepts no transactions.
-        if !matches!(finished, Err(RestoreError::Refused(_))) {
-            finished?;
-        }
-    }
-    Ok(())
 }

@@ -7,6 +7,7 @@
 //! The format is [`onward_statemachine::backup`].
 
 pub(crate) mod fork;
+mod numbers;
 pub(crate) mod restore;
 mod restore_fixups;
 pub(crate) mod take;

@@ -2,12 +2,14 @@
 //!
 //! The new cluster has an id of its own, and its member gets an id that no node of the old cluster ever had. So
 //! nothing of one cluster can be taken for the other's: peers refuse each other, processes have another mark, and apps
-//! that the backup assigns to the old nodes run on none of the new ones. Revisions continue after the backup. The
+//! that the backup assigns to the old nodes run on none of the new ones. Revisions skip ahead. The
 //! other members join the first ([`crate::Join`]); none is restored beside it, since two members that start from one
 //! file would each form a cluster.
 //!
 //! Before the first start, commands of the ordinary kind adapt the rows to the new cluster. They go through
 //! [`apply`](onward_statemachine::apply), and the journal shows them with the actor `restore:NAME@REVISION`:
+//! - unfinished destructive work is paused, and a drill is recorded ([`recovery`]);
+//! - every number that clients may have seen is advanced;
 //! - instances of apps have ended, since no node of this cluster runs them; its leader starts them anew;
 //! - services with a TTL that was valid when the backup was taken have their whole TTL to renew;
 //! - the new member's id is allocated.
@@ -27,8 +29,9 @@ use crate::state::database::StateDisk;
 use crate::state::{State, point_at};
 use crate::types::{LogId, PeerNode, Vote};
 use onward_statemachine::backup::{Header, Summary};
+use onward_statemachine::recovery::{self, Cause, Drill, Work};
 use onward_statemachine::{
-    Actor, Command, Fault, NodeId, Refusal, Revision, View, backup_checksum, check, system,
+    Actor, Command, Fault, Millis, NodeId, Refusal, Revision, View, backup_checksum, check, system,
 };
 use std::io;
 use std::path::{Path, PathBuf};
@@ -51,8 +54,10 @@ pub struct Restore {
     pub peer_address: String,
     /// Where its API will be reached, `http://host:port`.
     pub http_url: String,
-    /// Whether apps are stopped instead of being started in the new cluster.
-    pub stop_apps: bool,
+    /// Whether the new cluster is a drill, with its apps stopped.
+    pub drill: bool,
+    /// Whether a drill rejects the tokens in the backup.
+    pub suspend_tokens: bool,
 }
 
 /// A data directory that was made.
@@ -71,6 +76,7 @@ pub struct Restored {
     pub services_renewed: usize,
     /// Apps that were stopped.
     pub apps_stopped: usize,
+    pub paused: Vec<Work>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -297,19 +303,20 @@ impl Restoring<'_> {
             actor: Actor::new(&format!("restore:{}@{}", header.cluster_name, header.revision)),
             reason: "the cluster was restored from a backup",
             last: applied_of(header),
+            copied_at: Some(Millis(header.taken_at_ms)),
         };
         let now = self.environment.clock.now();
         let mut settling = Settling::new(&options.data_dir, disk, now, origin, NodeId(header.node_max))?;
+        let drill = options.drill.then_some(Drill {
+            suspends_tokens: options.suspend_tokens.then_some(Revision(header.revision)),
+        });
+        settling.skip_revisions(Cause::Restore, drill, disk.read(recovery::interruptions)?)?;
         settling.allocate_node()?;
         for command in disk.read(|view| Ok(fit(view)))?.map_err(RestoreError::Unfit)? {
             settling.land(command)?;
         }
         let adapted = settling.adapt()?;
-        let apps_stopped = if options.stop_apps {
-            settling.stop_apps()?
-        } else {
-            0
-        };
+        let apps_stopped = if options.drill { settling.stop_apps()? } else { 0 };
         let node = PeerNode {
             peer: options.peer_address.clone(),
             http: options.http_url.clone(),
@@ -327,6 +334,7 @@ impl Restoring<'_> {
             instances_ended: adapted.instances_ended,
             services_renewed: adapted.services_renewed,
             apps_stopped,
+            paused: disk.read(recovery::paused)?,
         };
         Ok((restored, settling.last, settling.vote()))
     }

@@ -7,7 +7,6 @@ use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote
 use onward_statemachine::deployments::instances::{self, Ending};
 use onward_statemachine::deployments::{agents, apps, pools, releases};
 use onward_statemachine::services::catalog;
-use onward_statemachine::services::kv::{self, versions};
 use onward_statemachine::{
     Actor, Changes, Command, CommandId, Envelope, Fault, Millis, NodeId, Outcome, Reply, Revision, Txn,
     apply, system,
@@ -28,6 +27,8 @@ pub(super) struct Origin {
     pub(super) reason: &'static str,
     /// The last entry of the old cluster.
     pub(super) last: LogId,
+    /// When the state was copied, if that is known.
+    pub(super) copied_at: Option<Millis>,
 }
 
 /// How many instances of apps were ended, and how many of services were renewed.
@@ -41,8 +42,11 @@ pub(super) struct Settling<'a> {
     data_dir: &'a Path,
     pub(super) disk: &'a dyn StateDisk,
     actor: Actor,
-    reason: &'static str,
-    now: Millis,
+    pub(super) reason: &'static str,
+    /// Log time.
+    pub(super) now: Millis,
+    pub(super) wall_time: Millis,
+    pub(super) copied_at: Millis,
     /// One term above the old cluster's, so that no entry of the new cluster equals one of the old.
     term: u64,
     /// The first member.
@@ -58,12 +62,15 @@ impl<'a> Settling<'a> {
         origin: Origin,
         node: NodeId,
     ) -> Result<Self, RestoreError> {
+        let log_time = disk.read(system::clock)?.now;
         Ok(Settling {
             data_dir,
             disk,
             actor: origin.actor,
             reason: origin.reason,
-            now: now.max(disk.read(system::clock)?.now),
+            now: now.max(log_time),
+            wall_time: now,
+            copied_at: origin.copied_at.unwrap_or(log_time),
             term: origin.last.leader_id.term + 1,
             node,
             last: origin.last,
@@ -91,7 +98,7 @@ impl<'a> Settling<'a> {
         let instances_ended = self.end_instances()?;
         self.lose_agents()?;
         self.pause_pools()?;
-        self.advance_etcd_revision()?;
+        self.advance_numbers()?;
         Ok(Adapted {
             instances_ended,
             services_renewed,
@@ -129,7 +136,7 @@ impl<'a> Settling<'a> {
         }
     }
 
-    fn land_all(&mut self, commands: &[Command]) -> Result<usize, RestoreError> {
+    pub(super) fn land_all(&mut self, commands: &[Command]) -> Result<usize, RestoreError> {
         for some in commands.chunks(COMMANDS_MAX) {
             self.land(Command::Batch(some.to_vec()))?;
         }
@@ -219,19 +226,6 @@ impl<'a> Settling<'a> {
         let pause = |pool: pools::Pool| Command::Pools(pools::Command::Pause { name: pool.spec.name });
         let commands = Vec::from_iter(self.disk.read(pools::list)?.into_iter().map(pause));
         self.land_all(&commands)
-    }
-
-    /// etcd clients may have seen later revisions than the backup has, even from an earlier restore of the same backup. No
-    /// cluster makes a revision per microsecond, so the time is later than all of them.
-    fn advance_etcd_revision(&mut self) -> Result<(), RestoreError> {
-        if self.disk.read(system::gate)?.feature_level >= kv::FEATURE_LEVEL {
-            let last = self.disk.read(versions::timeline)?.revision();
-            let revision = (last + versions::REVISION_MARGIN)
-                .max(self.now.0 * 1000)
-                .min(versions::REVISION_MAX);
-            self.land(Command::Kv(kv::Command::Advance { revision }))?;
-        }
-        Ok(())
     }
 
     pub(super) fn stop_apps(&mut self) -> Result<usize, RestoreError> {

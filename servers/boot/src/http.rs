@@ -23,7 +23,7 @@ use onward_statemachine::machines::boots::Denial;
 use onward_statemachine::machines::netboot::{self, Kind};
 use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::machines::registry::{Machine, Serial, State as Life};
-use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, system};
+use onward_statemachine::{Actor, Command, Fault, Outcome, Reply, Revision, View, recovery, system};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::Deref;
@@ -221,6 +221,8 @@ struct Material {
     with: With,
     /// Whether the machine retires, and boots to wipe its disks.
     wipes: bool,
+    /// Whether a restore has paused the retirement or the reinstallation of the machine.
+    is_paused: bool,
 }
 
 impl Material {
@@ -228,7 +230,7 @@ impl Material {
     fn waits(&self) -> Option<Serial> {
         let template = self.template.as_ref().filter(|(name, _)| name == ONCE);
         let machine = template.and(self.machine.as_ref());
-        let machine = machine.filter(|machine| is_in_service(machine));
+        let machine = machine.filter(|machine| is_in_service(machine) && !self.is_paused);
         machine.map(|machine| machine.serial.clone())
     }
 }
@@ -244,12 +246,16 @@ fn gather(view: &dyn View, wanted: &MachineIdentity, document: Document) -> Resu
         (Some(machine), Document::Made(kind)) => (template(view, kind, machine)?, With::of(view, machine)?),
         _ => (None, With::default()),
     };
-    let wipes = match &machine {
-        Some(machine) => netboot::wipes(view, machine)?,
-        None => false,
+    let (wipes, is_paused) = match &machine {
+        Some(machine) => (
+            netboot::wipes(view, machine)?,
+            recovery::pauses_machine(view, machine)?,
+        ),
+        None => (false, false),
     };
     Ok(Material {
         wipes,
+        is_paused,
         revision: system::clock(view)?.revision,
         machine,
         template,
@@ -344,9 +350,13 @@ async fn make(
 ) -> Result<String, Refusal> {
     let machine = material.machine.ok_or_else(|| request.machine.unknown())?;
     let serial = machine.serial.clone();
-    if !is_in_service(&machine) && !material.wipes {
+    if material.is_paused || !is_in_service(&machine) && !material.wipes {
         let state = machine.status.state;
-        let reason = machine.status.reason;
+        let reason = if material.is_paused {
+            "this was paused by a restore of the cluster; see `onward recovery status`".to_owned()
+        } else {
+            machine.status.reason
+        };
         return Err(Refusal::OutOfService {
             serial,
             state,

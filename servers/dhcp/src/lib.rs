@@ -23,6 +23,7 @@ mod link;
 mod offers;
 mod options;
 mod pools;
+mod probes;
 mod registered;
 mod reply;
 mod request;
@@ -45,9 +46,11 @@ use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::leases::{self, Command};
 use onward_statemachine::machines::networks;
 use onward_statemachine::machines::progress::Stage;
-use onward_statemachine::{Actor, Outcome, Stop, system};
+use onward_statemachine::machines::registry;
+use onward_statemachine::{Actor, Outcome, Stop, recovery, system};
 use options::Rules;
 use pools::{Pool, Subnet};
+use probes::Probes;
 use registered::Registered;
 use reply::Reply;
 use request::{Request, code};
@@ -107,6 +110,7 @@ pub async fn serve(
         interfaces: Interfaces::default(),
         offers: Offers::default(),
         declines: Declines::default(),
+        probes: Probes::default(),
         uuids: Uuids::default(),
         slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
         allowance: Allowance::default(),
@@ -115,6 +119,9 @@ pub async fn serve(
     let serve = |socket| Arc::clone(&server).serve(socket);
     futures::future::join_all(listeners.iter().map(|listener| listener.with(serve))).await;
 }
+
+/// How many addresses are pinged for one request.
+const PROBES_MAX: usize = 16;
 
 struct Server {
     actor: Actor,
@@ -126,6 +133,7 @@ struct Server {
     interfaces: Interfaces,
     offers: Offers,
     declines: Declines,
+    probes: Probes,
     rules: Rules,
     uuids: Uuids,
     slots: Arc<Semaphore>,
@@ -237,7 +245,9 @@ impl Server {
             reserved: &|| self.reserved(request, link),
             is_of_server: &|address| address == link.server || self.members().contains(&address),
             withheld: &|address, client| {
-                self.offers.has_other(address, client) || self.declines.has(address, client)
+                self.offers.has_other(address, client)
+                    || self.declines.has(address, client)
+                    || self.probes.has(address)
             },
             now: self.context.proposer.now(),
         };
@@ -245,6 +255,48 @@ impl Server {
         self.context
             .reader
             .read(|view| answer(view, &terms, request, link, known))
+    }
+
+    /// As [`Server::decide`], but skips the addresses whose leases were lost in a restore.
+    async fn decide_and_probe(&self, request: &Request, link: &Link, known: Option<&Registered>) -> Answer {
+        for _ in 0..PROBES_MAX {
+            let answer = self.decide(request, link, known);
+            let address = match &answer {
+                Answer::Offer(given) if self.may_have_lost_lease(given.address, request) => {
+                    // Other clients must not choose the address in the meantime.
+                    self.offers.add(given.address, request.client, given.subnet.net);
+                    given.address
+                }
+                _ => return answer,
+            };
+            match self.probes.probe(address).await {
+                Ok(true) => {
+                    tracing::warn!(%address, "DHCP: not offering an address that is in use without a lease");
+                }
+                Ok(false) => return answer,
+                Err(error) => {
+                    self.task
+                        .failed(format_args!("cannot ping {address} before offering it: {error}"));
+                    return answer;
+                }
+            }
+        }
+        Answer::Silence("the addresses that were tried are in use; the client's next request tries others")
+    }
+
+    /// Whether the former cluster of a recovery may have leased an address to another client.
+    fn may_have_lost_lease(&self, address: Ipv4Addr, request: &Request) -> bool {
+        let reader = &self.context.reader;
+        let Some(last) = reader.read(recovery::last) else {
+            return false;
+        };
+        self.context.proposer.now().since(last.in_service) < u64::from(self.lease_s(address)) * 1000
+            && reader.read(|view| {
+                let is_own = leases::get(view, address.into())?.is_some_and(|lease| {
+                    lease.client == Some(request.client) && lease.modified > last.revision
+                });
+                Ok(!is_own && registry::by_address(view, address.into())?.is_none())
+            })
     }
 
     /// The answer to a request; `Err` says why there is none.
@@ -261,7 +313,7 @@ impl Server {
             reply.set(code::LEASE_TIME, self.lease_s(given.address).to_be_bytes());
             Ok(self.configured(reply, (request, link, known), given.address, Some(given.subnet)))
         };
-        match self.decide(request, link, known) {
+        match self.decide_and_probe(request, link, known).await {
             Answer::Silence(why) => Err(why.to_owned()),
             Answer::Nothing(why) => {
                 self.task.failed(format_args!(

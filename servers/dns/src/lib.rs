@@ -3,7 +3,7 @@
 //!
 //! | Name in the zone | Records |
 //! |---|---|
-//! | zone apex | `SOA` (the serial is the revision), `NS` |
+//! | zone apex | `SOA` (the serial follows the revision), `NS` |
 //! | `ns` | `A`, `AAAA` for this server: the configured addresses, or else the address that received the query |
 //! | `SERVICE.svc` | `A`, `AAAA`, `SRV` for serving instances; `TXT` for all instances |
 //! | `_PORT._tcp.SERVICE.svc` | `SRV` for instances serving on that port, given by name or number |

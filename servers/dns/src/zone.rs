@@ -11,7 +11,7 @@ use onward_statemachine::machines::leases;
 use onward_statemachine::machines::registry;
 use onward_statemachine::services::addresses::{self, Service};
 use onward_statemachine::services::catalog::{self, Filter, Health, Id, Instance, SERVICE_INSTANCES_MAX};
-use onward_statemachine::{Fault, Millis, View, every, system};
+use onward_statemachine::{Fault, Millis, View, every, recovery};
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::net::IpAddr;
@@ -192,10 +192,10 @@ impl Zone {
         name.is_within(&self.origin)
     }
 
-    /// The start of authority, which goes with every negative answer. Its serial is the revision, modulo 2^32.
+    /// The start of authority, which goes with every negative answer. Its serial rises with each revision.
     pub(crate) fn soa(&self, view: &dyn View) -> Result<Rrset, Fault> {
         let (refresh, retry, expire) = SOA_TIMES;
-        let serial = system::clock(view)?.revision.0 as u32;
+        let serial = recovery::builtin_serial(view)?;
         let numbers = [serial, refresh, retry, expire, TTL_SECONDS].map(u32::to_be_bytes);
         let data = [self.server.wire(), self.hostmaster.wire(), numbers.concat()].concat();
         Ok(Rrset::new(&self.origin, kind::SOA, &one(TTL_SECONDS, data)))

@@ -104,7 +104,9 @@ impl From<access::Refusal> for Error {
     fn from(refusal: access::Refusal) -> Self {
         use access::Refusal::*;
         let error = match refusal {
-            TokenUnknown { .. } | TokenExpired { .. } | SessionSuspended { .. } => INVALID_TOKEN,
+            TokenUnknown { .. } | TokenExpired { .. } | SessionSuspended { .. } | TokenSuspended { .. } => {
+                INVALID_TOKEN
+            }
             Forbidden { .. } | OutsideTeam { .. } | GivesMore { .. } => PERMISSION_DENIED,
             TokenExists { .. } => USER_EXISTS,
             TokenNotFound { .. } => USER_NOT_FOUND,

@@ -10,7 +10,7 @@ use crate::transaction::Transaction;
 use crate::{history, log, packing};
 use onward_statemachine::files::Digest;
 use onward_statemachine::objects::{self, Metadata, Oid, Op, Payload, Restored, Tid};
-use onward_statemachine::standby;
+use onward_statemachine::recovery;
 use onward_zodb::{Value, pickle, records};
 use std::sync::Arc;
 
@@ -376,10 +376,10 @@ impl Session {
 
     /// The cache invalidations for a client that saw everything up to `tid`; none can be given if that is too long ago.
     fn stale_after(&self, storage: &OpenStorage, tid: Tid) -> Value {
-        // The cache may hold transactions that were lost in a forced activation of the standby site.
+        // The cache may hold transactions that were lost in a restore or a forced activation of the standby site.
         let is_lost = self.server.context.reader.read(|view| {
             Ok(objects::transaction(view, storage.feed.storage, tid)?.is_none()
-                && !standby::forks(view)?.is_empty())
+                && !recovery::skips(view)?.is_empty())
         });
         if is_lost {
             return Value::None;

@@ -201,6 +201,11 @@ pub enum Refusal {
     TeamNotFound { name: String },
     #[error("the session `{token}` has no role any more, because `sso.roles` or `sso.issuer` has changed")]
     SessionSuspended { token: String },
+    #[error(
+        "token `{token}` comes from the backup, and is rejected because this cluster is a restore drill; use the \
+         server's Unix socket, or create a new token there"
+    )]
+    TokenSuspended { token: String },
 }
 
 fn hint_for_members(missing: &str, teams: &[String]) -> String {

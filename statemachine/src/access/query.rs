@@ -122,6 +122,10 @@ pub(super) fn permissions_of(
         let token = name.to_owned();
         return Ok(Err(Refusal::TokenUnknown { token }));
     };
+    if crate::recovery::suspends_token(view, found.created)? {
+        let token = name.to_owned();
+        return Ok(Err(Refusal::TokenSuspended { token }));
+    }
     let roles = roles_of(view, name, &found)?;
     if found.expires.is_some_and(|expires| expires <= now) {
         let token = name.to_owned();

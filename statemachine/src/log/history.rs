@@ -18,9 +18,8 @@
 use crate::core::{
     Changes, Fault, MemoryStore, Order, Revision, Txn, ValueVisitor, View, Visit, after_prefix,
 };
-use crate::log::standby;
 use crate::log::{journal, system};
-use crate::{apply, keys};
+use crate::{apply, keys, recovery};
 use std::ops::ControlFlow;
 
 /// Why an earlier state cannot be read.
@@ -61,7 +60,7 @@ pub enum PastError {
     #[error("this node is shutting down")]
     ShuttingDown,
     #[error(transparent)]
-    Lost(standby::Lost),
+    Lost(recovery::Lost),
 }
 
 /// The base below a state, as a view of its own.
@@ -114,7 +113,7 @@ pub fn check(view: &dyn View, at: Revision, head: Revision) -> Result<Result<(),
     } else if at > head {
         Err(PastError::Future { at, head })
     } else {
-        standby::check_revision(view, at)?.map_err(PastError::Lost)
+        recovery::check_revision(view, at)?.map_err(PastError::Lost)
     })
 }
 

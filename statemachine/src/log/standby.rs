@@ -11,8 +11,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub const FEATURE_LEVEL: u32 = 11;
 pub const OBSERVERS_MAX: usize = 7;
-/// A forced activation skips this many revisions, more than the old site can ever reach. The serial number of the built-in
-/// DNS zone is the revision modulo 2^32, and must appear to increase.
+/// A recovery continues above this revision. Below feature level 12, a forced activation skips this many revisions, and
+/// the serial of the built-in DNS zone, which is then the revision modulo 2^32, appears to increase.
 pub const FORK_GAP: u64 = (1 << 40) + (1 << 30);
 /// An observer that is further behind than this raises an alarm.
 pub const LAG_ALARM_MS: u64 = 60_000;
@@ -58,17 +58,6 @@ pub struct Fork {
     pub former_members: BTreeMap<NodeId, String>,
 }
 
-/// A revision that only the old site of a forced activation can have had.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "revision {revision} was lost when the standby site was activated at revision {shared}; discard what you \
-     have read after that revision, and reload the current state"
-)]
-pub struct Lost {
-    pub revision: Revision,
-    pub shared: Revision,
-}
-
 pub(super) const STANDBY: Table<(), Standby> = Table::new(keys::STANDBY, "standby");
 pub(super) const FORKS: Table<u64, Fork> = Table::new(keys::FORKS, "forks");
 
@@ -88,14 +77,6 @@ pub fn forks(view: &dyn View) -> Result<Vec<(Revision, Fork)>, Fault> {
 /// The forced activation that created this cluster. A cluster that was restored from its backup has none.
 pub fn origin(view: &dyn View, cluster: &str) -> Result<Option<(Revision, Fork)>, Fault> {
     Ok(forks(view)?.pop().filter(|(_, fork)| fork.cluster == cluster))
-}
-
-pub fn check_revision(view: &dyn View, revision: Revision) -> Result<Result<(), Lost>, Fault> {
-    let later = Range::all().at_least(&revision.0.saturating_add(1));
-    Ok(match FORKS.list(view, &later, 1)?.pop() {
-        Some((_, Fork { shared, .. })) if shared < revision => Err(Lost { revision, shared }),
-        _ => Ok(()),
-    })
 }
 
 /// The age of the oldest event that a replica at `revision` lacks.

@@ -36,6 +36,7 @@ mod power;
 mod progress;
 pub(crate) mod pushes;
 mod reboots;
+mod recovery;
 mod releases;
 mod search;
 mod secrets;

@@ -4,8 +4,8 @@ use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, alarms, app_data,
     app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, disk_keys, files,
     history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, manifest, members, netboot,
-    netbox, networks, nodes, objects, offload, pools, power, progress, pushes, reboots, rollouts, search,
-    secrets, settings, sso, standby, storages, summary, system, teams, timeline, upgrades, zones,
+    netbox, networks, nodes, objects, offload, pools, power, progress, pushes, reboots, recovery, rollouts,
+    search, secrets, settings, sso, standby, storages, summary, system, teams, timeline, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -177,6 +177,7 @@ stamped_decoders! {
     timeline::Counts,
     timeline::Timeline,
     standby::Standby,
+    recovery::Status,
     offload::Offload,
     upgrades::Checked,
     upgrades::Keys,
@@ -264,6 +265,7 @@ decoders! {
     networks::ServiceAddressSpec,
     pools::Size,
     standby::Activate,
+    recovery::Selection,
     upgrades::Start,
     pools::Spec,
     netbox::Synchronize,

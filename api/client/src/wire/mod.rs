@@ -50,6 +50,7 @@ pub mod power;
 pub mod progress;
 pub mod pushes;
 pub mod reboots;
+pub mod recovery;
 pub mod rollouts;
 pub mod search;
 pub mod secrets;

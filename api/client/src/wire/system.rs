@@ -113,6 +113,32 @@ pub enum SystemEvent {
         /// The ID of the former cluster.
         former_cluster: String,
     },
+    /// The cluster continued from a backup or from its standby site.
+    Recovered {
+        /// `restore` or `forced_activation`.
+        cause: String,
+        /// The last revision that it shares with the former cluster.
+        after: u64,
+        /// Whether it is a restore drill.
+        drill: bool,
+    },
+    /// A restore drill was ended, so the cluster acts on the site.
+    DrillEnded,
+    /// Unfinished destructive work was paused after a restore.
+    WorkPaused {
+        /// The ID of the work.
+        id: String,
+    },
+    /// Paused work was resumed.
+    WorkResumed {
+        /// The ID of the work.
+        id: String,
+    },
+    /// Paused work was cancelled.
+    WorkCancelled {
+        /// The ID of the work.
+        id: String,
+    },
     /// An upgrade was started.
     UpgradeStarted {
         /// The version of the release.

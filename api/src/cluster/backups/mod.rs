@@ -19,6 +19,7 @@ use futures::stream;
 use http::{HeaderValue, header};
 use onward_node::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
 use onward_statemachine::NodeId;
+use onward_statemachine::recovery;
 use std::io;
 use tokio_util::sync::CancellationToken;
 
@@ -76,7 +77,20 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
 /// late: a node with a directory of its own has no backups there before it has led.
 pub(crate) fn alarm(app: &App, leads: bool) -> Option<String> {
     let schedule = app.dependencies.schedule.as_ref()?;
-    alarm_of(&schedule.status()?, leads)
+    let is_drill = app.dependencies.reader.read(recovery::is_drill);
+    alarm_of(&schedule.status()?, leads && !is_drill)
+}
+
+/// The warning about scheduled backups that would be lost together with this server.
+pub(crate) fn local_destination(app: &App) -> Option<String> {
+    let status = app.dependencies.schedule.as_ref()?.status()?;
+    status.is_local.then(|| {
+        format!(
+            "scheduled backups go to {}, which is a local disk, so they are lost with the server that wrote them; \
+             copy them elsewhere, or use a network mount or `backup.s3`",
+            status.destination
+        )
+    })
 }
 
 fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<String> {
@@ -210,6 +224,7 @@ mod tests {
             keep: 7,
             kept: 0,
             newest: None,
+            is_local: false,
             running: false,
             taken: 0,
             failures: 0,

@@ -5,15 +5,17 @@
 
 mod hook;
 mod operations;
+mod orphans;
 mod plan;
 mod service;
 mod variables;
 
 pub(crate) use operations::Operations;
+pub(crate) use orphans::Orphans;
 pub(crate) use variables::{Sources, readiness};
 
 use onward_node::Reader;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::{Revision, deployments};
@@ -49,6 +51,8 @@ impl Applier for Addons {
     const NAME: &'static str = "add-ons";
     const ACTOR: &'static str = "applier:addons@{node}";
     const SCOPE: Scope = Scope::ActiveSite;
+    // A drill needs its managed add-ons. The hooks for external servers get no credentials then.
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 

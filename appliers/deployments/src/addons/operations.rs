@@ -414,7 +414,7 @@ fn last_line(text: &str) -> &str {
 }
 
 /// Hides an administrator's URL and its password, which client programs sometimes repeat in errors.
-fn redact(text: &str, url: &str) -> String {
+pub(super) fn redact(text: &str, url: &str) -> String {
     let login = url.split_once("://").and_then(|(_, rest)| rest.rsplit_once('@'));
     let password = login
         .and_then(|(login, _)| login.split_once(':'))

@@ -5,7 +5,7 @@ use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
-use onward_statemachine::{Fault, Millis, NodeId, Revision, View, secrets};
+use onward_statemachine::{Fault, Millis, NodeId, Revision, View, recovery, secrets};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -53,11 +53,14 @@ struct ServiceApp {
 
 impl Snapshot {
     pub(super) fn read(view: &dyn View, leads: bool) -> Result<Self, Fault> {
-        let entries = addons::list(view)?
-            .into_iter()
-            .map(|(id, row)| Entry::read(view, id, row));
+        let mut entries = Vec::new();
+        for (id, row) in addons::list(view)? {
+            if !recovery::pauses_removal(view, &id, &row)? {
+                entries.push(Entry::read(view, id, row)?);
+            }
+        }
         Ok(Snapshot {
-            entries: entries.collect::<Result<_, _>>()?,
+            entries,
             wanted: if leads { wanted(view)? } else { Vec::new() },
             agents: agents::list(view)?.into_keys().collect(),
         })

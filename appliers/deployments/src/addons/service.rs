@@ -11,6 +11,7 @@ use uuid::Uuid;
 
 /// MariaDB's user names and PostgreSQL's identifiers allow more, but MySQL's user names do not.
 const DATABASE_BYTES_MAX: usize = 32;
+const SUFFIX_DIGITS: usize = 8;
 /// Includes initializing the data directory, or recovering from a crash.
 const START_DEADLINE_MS: u64 = 300_000;
 const STOP_GRACE_MS: u64 = 60_000;
@@ -23,7 +24,7 @@ pub(super) fn random_hex(digits: usize) -> String {
 }
 
 pub(super) fn new_service(id: &Id, server_secret: Option<String>) -> Service {
-    let suffix = random_hex(8);
+    let suffix = random_hex(SUFFIX_DIGITS);
     let named = |stem: &str, bytes_max: usize| {
         let stem = &stem[..stem.len().min(bytes_max - suffix.len() - 1)];
         format!("{}-{suffix}", stem.trim_end_matches('-'))
@@ -42,6 +43,13 @@ pub(super) fn new_service(id: &Id, server_secret: Option<String>) -> Service {
         database: named(&stem, DATABASE_BYTES_MAX).replace('-', "_"),
         server_secret,
     }
+}
+
+/// Whether [`new_service`] can have generated the name of a database.
+pub(super) fn is_database_name(name: &str) -> bool {
+    name.rsplit_once('_').is_some_and(|(_, suffix)| {
+        suffix.len() == SUFFIX_DIGITS && suffix.bytes().all(|digit| digit.is_ascii_hexdigit())
+    })
 }
 
 /// The source whose archive contains the hook.

@@ -7,7 +7,7 @@ use crate::scheduler::{LostAfter, contacts};
 use crate::snapshot::Snapshots;
 use crate::state::App;
 use futures::future::join_all;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Agents, AppLoad, AppLoads, Live, Members, add_loads};
 use onward_servers_ingress::load::Meter;
 use onward_statemachine::deployments::apps::Name;
@@ -173,6 +173,7 @@ impl Applier for Autoscaler {
     const NAME: &'static str = "autoscaler";
     const ACTOR: &'static str = "applier:autoscaler@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -10,7 +10,7 @@ pub(crate) use logins::Logins;
 use addresses::Addresses;
 use host::Hosted;
 use onward_node::Live;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::Runner;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::agents::kubernetes::{self, KubernetesCluster};
@@ -107,6 +107,7 @@ impl Applier for KubernetesClusters {
     const NAME: &'static str = "kubernetes";
     const ACTOR: &'static str = crate::ACTOR;
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_millis(500);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

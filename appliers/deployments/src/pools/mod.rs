@@ -21,7 +21,7 @@ use autoscale::Timers;
 use members::Site;
 use onward_access::KeyRing;
 use onward_node::Live;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_statemachine::deployments::pools::{self, Machines, Pool};
 use onward_statemachine::{Fault, NodeId, Revision, View};
@@ -77,6 +77,7 @@ impl Applier for NodePools {
     const NAME: &'static str = "node pools";
     const ACTOR: &'static str = "applier:pools@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

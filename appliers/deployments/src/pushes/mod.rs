@@ -6,7 +6,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Proposer, Reader};
 use onward_runner_git::{Git, Upstream};
 use onward_servers_ingress::deployments_changed;
@@ -14,7 +14,7 @@ use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
 use onward_statemachine::deployments::pushes::{self, Refs};
 use onward_statemachine::deployments::releases;
-use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, deployments, files};
+use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, deployments, files, recovery};
 use plan::{Step, Watcher};
 use polls::{Demand, Polls};
 use status::{State, Status};
@@ -260,10 +260,19 @@ impl Pushes {
     }
 }
 
+/// Whether a step deletes a preview whose expiry a restore has paused.
+fn is_paused_expiry(view: &dyn View, (app, commands): &Step) -> Result<bool, Fault> {
+    if !matches!(commands[..], [Command::Apps(apps::Command::Delete { .. })]) {
+        return Ok(false);
+    }
+    recovery::Work::of_preview(view, app)?.map_or(Ok(false), |(work, _)| recovery::is_paused(view, &work))
+}
+
 impl Applier for Pushes {
     const NAME: &'static str = "pushes";
     const ACTOR: &'static str = "applier:pushes";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
@@ -280,6 +289,7 @@ impl Applier for Pushes {
             steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
             missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));
         }
+        steps.retain(|step| !pass.read(|view| is_paused_expiry(view, step)));
         self.take(pass, steps).await?;
         self.report_next(&snapshot, now);
         let Term {

@@ -18,7 +18,7 @@ use crate::config::Apps;
 use crate::desired::Desired;
 use crate::snapshot::{Snapshot, Snapshots};
 use futures::future::join_all;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Live, Reader};
 use onward_runner::InFlight;
 use onward_runner_drivers::InstanceId;
@@ -155,6 +155,7 @@ impl Applier for Scheduler {
     const NAME: &'static str = "scheduler";
     const ACTOR: &'static str = crate::ACTOR;
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_millis(500);
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 

@@ -6,7 +6,7 @@
 mod refresh;
 mod transfer;
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::tsig::Keys;
 use onward_servers_dns::{Notifications, Queries};
 use onward_statemachine::Millis;
@@ -78,6 +78,7 @@ impl Applier for SecondaryZones {
     const NAME: &'static str = "secondary zones";
     const ACTOR: &'static str = "applier:services@{node}";
     const SCOPE: Scope = Scope::ActiveSite;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(60);
 

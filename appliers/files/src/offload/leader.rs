@@ -6,7 +6,7 @@ use super::transfer::{Target, record, step};
 use super::{TOPIC, alarm, health, segments};
 use crate::Content;
 use anyhow::Result;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_s3::Bucket;
 use onward_statemachine::files::bucket::{self, Step};
 use onward_statemachine::objects::Storage;
@@ -121,6 +121,7 @@ impl Applier for Offloader {
     const NAME: &'static str = "offload";
     const ACTOR: &'static str = "applier:offload@{node}";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(2);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(60);
 

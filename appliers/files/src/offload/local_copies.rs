@@ -5,7 +5,7 @@ use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
 use onward_node::FilesError;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Revision;
 use onward_statemachine::files::bucket::{self, Object, State};
 use onward_statemachine::files::{self, Digest};
@@ -93,6 +93,8 @@ impl Applier for LocalCopies {
     const NAME: &'static str = "bucket";
     const ACTOR: &'static str = "applier:bucket@{node}";
     const SCOPE: Scope = Scope::EveryNode;
+    // A drill may read offloaded data, and needs its cache trimmed. It uses only its own directory of the bucket.
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

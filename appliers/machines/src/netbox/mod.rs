@@ -7,7 +7,7 @@ mod plan;
 
 use client::Netbox;
 pub use config::Config;
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{
     BoxFuture, CallError, Freshness, InventorySource, Live, Member, NodeContext, SyncPlan, Unsealed,
 };
@@ -107,6 +107,7 @@ impl Applier for Schedule {
     const NAME: &'static str = "netbox";
     const ACTOR: &'static str = "applier:netbox";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(5);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

@@ -16,10 +16,11 @@ mod watch;
 
 use controllers::PowerError;
 pub use controllers::{Config, Controllers};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Revision;
 use onward_statemachine::machines::power::{self, Action, Command, Order, State};
 use onward_statemachine::machines::registry::{self, Serial};
+use onward_statemachine::recovery::{self, Work};
 use onward_statemachine::{Fault, View};
 pub use retiring::Retirement;
 use std::collections::HashMap;
@@ -57,20 +58,26 @@ impl Orders {
     }
 }
 
-/// The pending orders, except those that wait for a retiring machine to be drained.
+/// The pending orders, except those that a restore has paused or that wait for a retiring machine to be drained.
 fn due(view: &dyn View) -> Result<Vec<(Serial, Order)>, Fault> {
-    let mut pending = power::pending(view)?;
+    let pending = power::pending(view)?;
+    let mut due = Vec::new();
     if !pending.is_empty() {
         let held = crate::agents::not_yet_drained(view)?;
-        pending.retain(|(serial, _)| !held.contains(serial));
+        for (serial, order) in pending {
+            if !held.contains(&serial) && !recovery::is_paused(view, &Work::of_order(&serial, &order))? {
+                due.push((serial, order));
+            }
+        }
     }
-    Ok(pending)
+    Ok(due)
 }
 
 impl Applier for Orders {
     const NAME: &'static str = "power";
     const ACTOR: &'static str = "applier:power";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_millis(250);
     const PROPOSE_DEADLINE: Duration = Duration::from_secs(10);
 

@@ -1,17 +1,15 @@
 //! Machines that leave service are switched off.
 
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
-use onward_statemachine::machines::power::{self, Action, Command, Order};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
+use onward_statemachine::machines::power::{self, Action, Command, Order, RETIRED_MS};
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
-use onward_statemachine::{Fault, Millis, View, every, secrets};
+use onward_statemachine::{Fault, Millis, View, every, recovery, secrets};
 use std::time::Duration;
 
 /// The most that are switched off between two looks.
 const AT_ONCE: usize = 100;
 /// The time from an order that failed to the next, in ms: a wrong password must not lock the account.
 const PAUSE_MS: u64 = 3_600_000;
-/// For how long a machine that became `retired` is switched off, in ms. Later its controller's address may be another's.
-const RETIRED_MS: u64 = 24 * 3_600_000;
 
 /// Orders machines that retire to be switched off.
 pub struct Retirement {
@@ -23,6 +21,7 @@ impl Applier for Retirement {
     const NAME: &'static str = "retiring machines";
     const ACTOR: &'static str = "applier:power";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(5);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
@@ -51,7 +50,7 @@ fn plan(view: &dyn View, accounts: &str, now: Millis) -> Result<Vec<(Serial, &'s
     for machine in every(|after| registry::list(view, &leaving, after, AT_ONCE)) {
         let machine = machine?;
         let order = power::get(view, &machine.serial)?.map(|power| power.order);
-        if is_due(&machine, order.as_ref(), now) {
+        if is_due(&machine, order.as_ref(), now) && !recovery::pauses_machine(view, &machine)? {
             let reason = match machine.status.state {
                 State::Retiring => "the machine is being retired; its disks are not wiped",
                 _ => "the machine is retired",

@@ -3,7 +3,7 @@
 use super::{Controllers, PowerError};
 use crate::set_state;
 use futures::{StreamExt, stream};
-use onward_node::applier::{Applier, Next, Pass, PassError, Scope};
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::machines::power::Action;
 use onward_statemachine::machines::progress;
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
@@ -44,6 +44,7 @@ impl Applier for SilentControllers {
     const NAME: &'static str = "silent controllers";
     const ACTOR: &'static str = "applier:machines";
     const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Outside;
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {

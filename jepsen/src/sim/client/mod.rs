@@ -472,6 +472,8 @@ fn can_be_judged(command: &Command) -> bool {
             | system::Command::BeginSwitch { .. }
             | system::Command::Fork { .. },
         ) => false,
+        // The revisions that it declares lost are in use.
+        Command::Recovery(_) => false,
         Command::Kv(command) => matches!(
             command,
             kv::Command::Put { .. } | kv::Command::Delete { .. } | kv::Command::Txn { .. }

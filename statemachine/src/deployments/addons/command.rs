@@ -139,7 +139,10 @@ fn add(view: &dyn View, id: &Id) -> Result<Event, Stop<Refusal>> {
         .parent
         .is_some_and(|parent| parent.branch.is_some());
     match query::get(view, id)? {
-        Some(addon) if addon.is_removing() => return refuse(Refusal::Removing { id: id.clone() }),
+        // A request withdraws a removal that a restore has paused.
+        Some(addon) if addon.is_removing() && !crate::recovery::pauses_removal(view, id, &addon)? => {
+            return refuse(Refusal::Removing { id: id.clone() });
+        }
         // A preview that has the name of a deleted app must not take that app's data with it.
         Some(addon) => is_preview &= addon.is_preview,
         None if query::of_app(view, &app)?.len() >= ADDONS_MAX => return refuse(Refusal::TooMany { app }),

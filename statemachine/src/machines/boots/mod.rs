@@ -16,6 +16,7 @@ pub use command::{Command, Refusal, Reply, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use query::check;
+pub(crate) use query::pending_once;
 pub use query::{denial, get, once};
 pub(crate) use types::TABLES;
 pub use types::*;

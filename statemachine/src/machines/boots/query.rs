@@ -2,6 +2,7 @@ use super::types::*;
 use crate::core::{Fault, Millis, Order, Range, View, Violation};
 use crate::machines::netboot::Kind;
 use crate::machines::registry::{self, Machine};
+use crate::recovery::{self, Work};
 use std::net::IpAddr;
 use std::ops::ControlFlow;
 
@@ -14,8 +15,29 @@ pub fn get(view: &dyn View, serial: &str) -> Result<Option<Boot>, Fault> {
 pub fn once(view: &dyn View, machine: &Machine, document: Kind) -> Result<Option<String>, Fault> {
     let once = OVERRIDES.get(view, &(machine.serial.0.clone(), document.to_string()))?;
     // An override does not outlive the deletion of its machine.
-    let once = once.filter(|once| once.at >= machine.registered_at);
-    Ok(once.map(|once| once.body))
+    let Some(once) = once.filter(|once| once.at >= machine.registered_at) else {
+        return Ok(None);
+    };
+    let is_paused = recovery::is_paused(view, &as_work(machine, document.to_string(), &once))?;
+    Ok((!is_paused).then_some(once.body))
+}
+
+/// The one-time documents of a machine, including those that a restore has paused.
+pub(crate) fn pending_once(view: &dyn View, machine: &Machine) -> Result<Vec<Work>, Fault> {
+    let rows = OVERRIDES.list(view, &Range::within(&machine.serial.0), usize::MAX)?;
+    Ok(rows
+        .into_iter()
+        .filter(|(_, once)| once.at >= machine.registered_at)
+        .map(|((_, document), once)| as_work(machine, document, &once))
+        .collect())
+}
+
+fn as_work(machine: &Machine, document: String, once: &Once) -> Work {
+    Work::BootOnce {
+        serial: machine.serial.clone(),
+        document,
+        since: once.at,
+    }
 }
 
 /// Why a machine is not given a document with secrets now, at an address.

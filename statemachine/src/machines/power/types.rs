@@ -12,6 +12,8 @@ pub const PATIENCE_FEATURE_LEVEL: u32 = 8;
 pub const ATTEMPTS_MAX: u32 = 5;
 /// The longest pause between two attempts, in ms.
 pub const PAUSE_MS_MAX: u64 = 30_000;
+/// For how long a machine that became `retired` is switched off, in ms. Later its controller's address may be another's.
+pub const RETIRED_MS: u64 = 24 * 3_600_000;
 /// The longest text of a reason, in bytes; longer ones are cut.
 pub const REASON_BYTES_MAX: usize = 1024;
 

@@ -26,6 +26,8 @@ pub enum Command {
         serial: Serial,
         failure: Option<String>,
     },
+    /// Pause a round because the cluster was restored. From feature level 12 on.
+    Interrupt { round: u64 },
 }
 
 impl Properties for Command {
@@ -37,7 +39,10 @@ impl Properties for Command {
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::Interrupt { .. } => crate::recovery::FEATURE_LEVEL,
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -52,7 +57,9 @@ impl Needs for Command {
             Command::Pause { .. } | Command::Resume { .. } | Command::Cancel { .. } => {
                 need(Verb::Write, Kind::Machine, Objects::Prefix(b""));
             }
-            Command::Begin { .. } | Command::End { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+            Command::Begin { .. } | Command::End { .. } | Command::Interrupt { .. } => {
+                need(Verb::Write, Kind::Cluster, Objects::ONLY);
+            }
         }
     }
 }
@@ -94,7 +101,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     let number = match command {
         Command::Start { serials, plan } => return start(view, serials, plan),
         Command::Pause { round } | Command::Resume { round } | Command::Cancel { round } => *round,
-        Command::Begin { round, .. } | Command::End { round, .. } => *round,
+        Command::Begin { round, .. } | Command::End { round, .. } | Command::Interrupt { round } => *round,
     };
     let Some(round) = query::get(view, number)? else {
         return refuse(Refusal::NotFound { round: number });
@@ -141,6 +148,10 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         Command::Pause { .. } if round.state == State::Running => Event::Paused {
             round: number,
             reason: "somebody asked for it".to_owned(),
+        },
+        Command::Interrupt { .. } if round.state == State::Running => Event::Paused {
+            round: number,
+            reason: INTERRUPTED.to_owned(),
         },
         Command::Resume { .. } if round.state != State::Running => Event::Resumed { round: number },
         Command::Cancel { .. } => Event::Cancelled { round: number },

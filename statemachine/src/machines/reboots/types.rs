@@ -58,6 +58,16 @@ pub struct Round {
     pub modified: Revision,
 }
 
+/// The reason of a round that a restore has paused.
+pub(super) const INTERRUPTED: &str = "the cluster was restored from a backup";
+
+impl Round {
+    /// Whether a restore has paused the round.
+    pub fn is_interrupted(&self) -> bool {
+        matches!(&self.state, State::Paused { reason } if reason == INTERRUPTED)
+    }
+}
+
 /// The state of a machine in a round.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Member {
