@@ -82,4 +82,5 @@ mod tidy;
 mod tidy_api;
 mod upgrade;
 mod uploads;
+mod wrong_clock;
 mod zones;

@@ -91,6 +91,12 @@ pub trait Proposer: Send + Sync + 'static {
     /// The clock that proposals are stamped with, which log time follows. Callers that wait for a deadline of the log
     /// use it instead of the machine's own clock, which may be wrong.
     fn now(&self) -> Millis;
+
+    /// The median of the members' clocks, for times that other systems check. Unlike [`Proposer::now`], it goes back when
+    /// wrong clocks are corrected.
+    fn wall_clock(&self) -> Millis {
+        self.now()
+    }
 }
 
 /// Rejects writes while this node is an observer.
@@ -109,5 +115,9 @@ impl Proposer for UnlessObserver {
 
     fn now(&self) -> Millis {
         self.proposer.now()
+    }
+
+    fn wall_clock(&self) -> Millis {
+        self.proposer.wall_clock()
     }
 }

@@ -248,6 +248,7 @@ const RESERVED: &[(&str, &str)] = &[
         "Zones.Sign",
         "an operator, on a route of its own, which makes the keys",
     ),
+    ("Zones.RenewFrom", "the leader, in time"),
     ("Zones.Renew", "the leader, in time"),
     ("Zones.Update", "the node that a program asks by DNS"),
     ("Zones.Follow", "an operator, on a route of its own"),

@@ -4,9 +4,10 @@
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{apex, one};
 use onward_statemachine::dns::zones::{
-    self, Command, Data, Name, Node, SIGNED_FOR, Signing, SigningKey, Stage, Zone, kind,
+    self, Command, Data, Name, Node, SIGNED_FOR, Signing, SigningKey, Stage, WALL_CLOCK_FEATURE_LEVEL, Zone,
+    kind,
 };
-use onward_statemachine::{Command as AnyCommand, Fault, Millis, View, every};
+use onward_statemachine::{Command as AnyCommand, Fault, Millis, View, every, system};
 use std::time::Duration;
 
 const PAGE: usize = 1000;
@@ -28,7 +29,8 @@ impl Applier for Maintenance {
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let now = pass.now();
-        let commands = pass.read(|view| plan(view, now));
+        let wall_clock = pass.context.proposer.wall_clock();
+        let commands = pass.read(|view| plan(view, now, wall_clock));
         let is_more = commands.len() >= AT_ONCE;
         for command in commands {
             pass.propose(AnyCommand::Zones(command)).await?;
@@ -38,7 +40,8 @@ impl Applier for Maintenance {
     }
 }
 
-fn plan(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
+fn plan(view: &dyn View, now: Millis, wall_clock: Millis) -> Result<Vec<Command>, Fault> {
+    let wall_clock = (system::gate(view)?.feature_level >= WALL_CLOCK_FEATURE_LEVEL).then_some(wall_clock);
     let leftovers = zones::leftovers(view, now, AT_ONCE)?;
     let mut found: Vec<_> = leftovers
         .into_iter()
@@ -49,7 +52,7 @@ fn plan(view: &dyn View, now: Millis) -> Result<Vec<Command>, Fault> {
             break;
         }
         let (name, zone) = zone?;
-        found.extend(signing(&name, &zone, now));
+        found.extend(signing(&name, &zone, now, wall_clock));
         found.extend(vouched_for(view, &name, &zone, now)?);
     }
     Ok(found)
@@ -97,16 +100,30 @@ fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result
     )
 }
 
-/// The signing command that is due for a zone, if any.
-fn signing(name: &Name, zone: &Zone, now: Millis) -> Option<Command> {
+/// The signing command that is due for a zone, if any. There is no `wall_clock` while some servers cannot sign by it.
+fn signing(name: &Name, zone: &Zone, now: Millis, wall_clock: Option<Millis>) -> Option<Command> {
     let signing = zone.signing.as_ref()?;
     let seconds = (now.0 / 1000) as u32;
     let left = signing.expiration.wrapping_sub(seconds);
     // Past its end, the difference is a very large number.
-    if !(SIGNED_FOR / 2..=SIGNED_FOR).contains(&left) {
-        return Some(Command::Renew {
-            zone: name.clone(),
-            expiration: signing.expiration,
+    let is_expiring = !(SIGNED_FOR / 2..=SIGNED_FOR).contains(&left);
+    let is_not_yet_valid = |clock: Millis| {
+        signing
+            .inception
+            .wrapping_sub((clock.0 / 1000) as u32)
+            .cast_signed()
+            > 0
+    };
+    if is_expiring || wall_clock.is_some_and(is_not_yet_valid) {
+        let zone = name.clone();
+        let expiration = signing.expiration;
+        return Some(match wall_clock {
+            Some(wall_clock) => Command::RenewFrom {
+                zone,
+                expiration,
+                wall_clock,
+            },
+            None => Command::Renew { zone, expiration },
         });
     }
     let keys = promoted(signing, u64::from(zone.soa.ttl) * 1000 + SLACK_MS, now)?;
@@ -168,8 +185,12 @@ mod tests {
             }),
         };
         let name: Name = "example.org".parse().expect("a name");
-        let after = |zone: &Zone, seconds: u64| signing(&name, zone, Millis((start + seconds) * 1000));
+        let after = |zone: &Zone, seconds: u64| signing(&name, zone, Millis((start + seconds) * 1000), None);
         assert_eq!(after(&zone, 3600), None);
+        let by_clock =
+            |seconds: u64| signing(&name, &zone, Millis(start * 1000), Some(Millis(seconds * 1000)));
+        assert_eq!(by_clock(start), None);
+        assert!(matches!(by_clock(start - 1), Some(Command::RenewFrom { .. })));
         let Some(Command::Sign { keys, .. }) = after(&zone, 3660) else {
             panic!("the new key is known by now");
         };

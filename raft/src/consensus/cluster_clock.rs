@@ -12,19 +12,22 @@
 //! so does a cluster of one.
 
 use crate::platform::clock::Clock;
-use onward_statemachine::Millis;
+use onward_statemachine::{Millis, NodeId};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// After its start a leader proposes nothing for this long, unless the members have agreed on the time.
 const AGREEMENT_TIMEOUT: Duration = Duration::from_secs(3);
+/// A clock that is off by more than this is logged, and raises an alarm.
+pub(super) const SKEW_MS_MAX: u64 = 2_000;
 
 /// The median of the members' clocks.
 pub(crate) struct ClusterClock {
     own: Arc<dyn Clock>,
     started: Instant,
     agreed: Mutex<Option<Agreement>>,
+    skewed: Mutex<Vec<(NodeId, i64)>>,
 }
 
 /// The result of the last round.
@@ -64,6 +67,7 @@ impl ClusterClock {
             own,
             started: Instant::now(),
             agreed: Mutex::default(),
+            skewed: Mutex::default(),
         }
     }
 
@@ -80,6 +84,42 @@ impl ClusterClock {
     /// How far this machine's clock is ahead of the agreed time, in ms.
     pub(crate) fn offset_ms(&self) -> i64 {
         self.own().0.cast_signed() - self.now().0.cast_signed()
+    }
+
+    /// The median of the members' clocks, even if log time is ahead of it.
+    pub(crate) fn median(&self) -> Millis {
+        let agreed = *self.agreed();
+        agreed.map_or_else(
+            || self.own(),
+            |agreed| Millis(agreed.middle.carried_to(Instant::now())),
+        )
+    }
+
+    /// How far log time is ahead of the median, in ms.
+    pub(crate) fn lead_ms(&self) -> u64 {
+        let now = Instant::now();
+        let agreed = *self.agreed();
+        agreed.map_or(0, |agreed| agreed.at(now) - agreed.middle.carried_to(now))
+    }
+
+    /// The members whose clocks were wrong in the last round, with how far each was ahead of the median, in ms.
+    pub(crate) fn skewed(&self) -> Vec<(NodeId, i64)> {
+        self.skewed.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Notes which of these clocks differ from the median.
+    pub(super) fn compare(&self, now: Instant, readings: &[(NodeId, Reading)]) {
+        let Some(agreed) = *self.agreed() else {
+            return;
+        };
+        let median = agreed.middle.carried_to(now).cast_signed();
+        let offsets = readings
+            .iter()
+            .map(|(id, reading)| (*id, reading.carried_to(now).cast_signed() - median));
+        let skewed = offsets
+            .filter(|(_, ms)| ms.unsigned_abs() > SKEW_MS_MAX)
+            .collect();
+        *self.skewed.lock().unwrap_or_else(PoisonError::into_inner) = skewed;
     }
 
     pub(super) fn agreed(&self) -> MutexGuard<'_, Option<Agreement>> {
@@ -158,6 +198,20 @@ mod tests {
         assert_eq!(agreed_on(&clock, at, &[9_000_000, 1_000, 1_020]), 1_020);
         assert!(clock.is_ready());
         assert_eq!(agreed_on(&clock, at, &[1_010, 0, 1_030, 2_000, 8_000_000]), 1_030);
+    }
+
+    #[test]
+    fn wrong_clocks_are_named_until_they_are_corrected() {
+        let clock = ClusterClock::new(Arc::new(Fixed(0)));
+        let at = Instant::now();
+        let skewed = |shown: [u64; 3]| {
+            agreed_on(&clock, at, &shown);
+            let readings = (1..).map(NodeId).zip(shown.map(|ms| Reading { at, ms }));
+            clock.compare(at, &Vec::from_iter(readings));
+            clock.skewed()
+        };
+        assert_eq!(skewed([50_000, 10_000, 51_000]), [(NodeId(2), -40_000)]);
+        assert_eq!(skewed([50_000, 49_000, 51_000]), []);
     }
 
     #[test]

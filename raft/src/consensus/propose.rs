@@ -439,4 +439,8 @@ impl Proposer for NodeProposer {
     fn now(&self) -> Millis {
         self.0.clock.now()
     }
+
+    fn wall_clock(&self) -> Millis {
+        self.0.clock.median()
+    }
 }

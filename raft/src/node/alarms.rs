@@ -4,11 +4,13 @@ use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
 use crate::platform::clock::Clock;
 use onward_node::{ClusterStatus, Member, Role};
-use onward_statemachine::{standby, upgrades};
+use onward_statemachine::{Span, standby, upgrades};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
 const SILENT_MS: u64 = 5_000;
+/// Log time that is this far ahead of the members' clocks is an alarm. A smaller lead is gone within minutes.
+const CLOCK_LEAD_MS: u64 = 60_000;
 
 /// All alarms, the worst first.
 pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
@@ -28,12 +30,34 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
         alarms.push("writes are rejected because disk space is low; deletes are still allowed".to_owned());
     }
     alarms.extend(status.servers().flat_map(of_member));
+    alarms.extend(of_clocks(core));
     alarms.extend(
         status
             .observers
             .iter()
             .filter_map(|observer| lagging(core, status, observer)),
     );
+    alarms
+}
+
+fn of_clocks(core: &NodeCore) -> Vec<String> {
+    let skewed = core.clock.skewed().into_iter().map(|(id, offset_ms)| {
+        let way = if offset_ms > 0 { "ahead of" } else { "behind" };
+        format!(
+            "the clock on node {id} is wrong ({} {way} the other servers); synchronize it with NTP",
+            Span(offset_ms.unsigned_abs())
+        )
+    });
+    let mut alarms = Vec::from_iter(skewed);
+    let lead_ms = core.clock.lead_ms();
+    if lead_ms > CLOCK_LEAD_MS {
+        alarms.push(format!(
+            "the cluster time is ahead of the servers' clocks (by {}); synchronize the clocks with NTP. If they \
+             are correct now, they catch up within {}",
+            Span(lead_ms),
+            Span(lead_ms.saturating_mul(4))
+        ));
+    }
     alarms
 }
 

@@ -5,7 +5,7 @@ use super::{
     loads, refuse, signing, update,
 };
 use crate::access::{Kind, Needs, Objects, Verb};
-use crate::core::{Accepted, Context, Decision, DiskEffect, Fault, Properties, Revision, Stop, View};
+use crate::core::{Accepted, Context, Decision, DiskEffect, Fault, Millis, Properties, Revision, Stop, View};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -90,6 +90,12 @@ pub enum Command {
     },
     /// Delete some records that belong to no zone.
     Sweep { content: Content },
+    /// As `Renew`, with signatures that are also valid at the time that the members' clocks show.
+    RenewFrom {
+        zone: Name,
+        expiration: u32,
+        wall_clock: Millis,
+    },
 }
 
 impl Command {
@@ -101,6 +107,7 @@ impl Command {
             | Command::Remove { zone, .. }
             | Command::Sign { zone, .. }
             | Command::Renew { zone, .. }
+            | Command::RenewFrom { zone, .. }
             | Command::Update { zone, .. }
             | Command::Follow { zone, .. }
             | Command::Copy { zone, .. }
@@ -125,6 +132,7 @@ impl Properties for Command {
             | Command::Stage { .. } => DiskEffect::Grows,
             Command::Sign { .. }
             | Command::Renew { .. }
+            | Command::RenewFrom { .. }
             | Command::Follow { .. }
             | Command::Checked { .. }
             | Command::Expire { .. }
@@ -134,7 +142,10 @@ impl Properties for Command {
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::RenewFrom { .. } => signing::WALL_CLOCK_FEATURE_LEVEL,
+            _ => FEATURE_LEVEL,
+        }
     }
 }
 
@@ -225,8 +236,16 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             signing::sign(view, ctx, (zone, &current), *denial, keys)
         }
         (Command::Renew { expiration, .. }, Some(current)) => {
-            signing::renew(ctx, zone, &current, *expiration)
+            signing::renew(ctx, zone, &current, *expiration, ctx.now)
         }
+        (
+            Command::RenewFrom {
+                expiration,
+                wall_clock,
+                ..
+            },
+            Some(current),
+        ) => signing::renew(ctx, zone, &current, *expiration, *wall_clock),
         _ => Err(Stop::Fault(Fault::invariant(
             "a DNS zone command reached the wrong handler",
         ))),

@@ -40,7 +40,7 @@ pub use query::{
 pub(crate) use query::{check, secrets_of_keys};
 pub use refusal::Refusal;
 use refusal::refuse;
-pub use signing::{Denial, KEYS_MAX, MADE, SIGNED_FOR, Signing, SigningKey, Stage};
+pub use signing::{Denial, KEYS_MAX, MADE, SIGNED_FOR, Signing, SigningKey, Stage, WALL_CLOCK_FEATURE_LEVEL};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use update::{Condition, Step};

@@ -7,8 +7,11 @@ use super::query::of_kinds;
 use super::types::*;
 use super::{Event, Name, Refusal, kind, refuse};
 use crate::core::{Accepted, Context, Decision, Millis, View};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 
+/// The feature level from which signatures can start by the wall clock, which log time may be ahead of.
+pub const WALL_CLOCK_FEATURE_LEVEL: u32 = 12;
 /// For how long signatures are valid, in seconds.
 pub const SIGNED_FOR: u32 = 14 * 24 * 3600;
 /// How far the validity of signatures is backdated, since clocks differ.
@@ -16,6 +19,8 @@ const SIGNED_BEFORE: u32 = 3600;
 /// The most keys of a zone: a new one while the one before it goes, and each of another algorithm.
 pub const KEYS_MAX: usize = 4;
 const PUBLIC_BYTES_MAX: usize = 64;
+/// The low bits of a key's number, which count the keys of one generation of the seed.
+const COUNTER_BITS: u32 = 16;
 
 /// How it is proved that there is no such name.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -43,7 +48,7 @@ pub enum Stage {
 pub struct SigningKey {
     /// Its number in the registry of DNSSEC.
     pub algorithm: u8,
-    /// The servers make the private key out of this and the name of the zone.
+    /// The servers derive the private key from this and the name of the zone. It includes the generation of the seed.
     pub number: u32,
     /// The public key, as in `DNSKEY`.
     #[serde(with = "crate::core::bytes_field")]
@@ -107,7 +112,13 @@ pub(super) fn sign(
     {
         return refuse(Refusal::SignedElsewhere { zone, kind });
     }
-    let (inception, expiration) = times(ctx.now);
+    let (mut inception, expiration) = times(ctx.now);
+    // Log time may be in the future for validators, so only a renewal moves the start.
+    if let Some(before) = before
+        && system::gate(view)?.feature_level >= WALL_CLOCK_FEATURE_LEVEL
+    {
+        inception = before.inception;
+    }
     let signing = Signing {
         denial,
         keys: keys.to_vec(),
@@ -123,14 +134,23 @@ pub(super) fn sign(
 }
 
 /// Renews a zone's signatures, if they still expire at `expiration`.
-pub(super) fn renew(ctx: &Context, zone: Name, current: &Zone, expiration: u32) -> Decision<Event, Refusal> {
+///
+/// If `wall_clock` is behind log time, nothing tells which of the two is wrong, so the signatures are valid by both.
+pub(super) fn renew(
+    ctx: &Context,
+    zone: Name,
+    current: &Zone,
+    expiration: u32,
+    wall_clock: Millis,
+) -> Decision<Event, Refusal> {
     let Some(before) = &current.signing else {
         return refuse(Refusal::NotSigned { zone });
     };
     if before.expiration != expiration {
         return Ok(Accepted::unchanged());
     }
-    let (inception, expiration) = times(ctx.now);
+    let (inception, _) = times(wall_clock.min(ctx.now));
+    let (_, expiration) = times(ctx.now);
     let signing = Signing {
         inception,
         expiration,
@@ -144,6 +164,17 @@ pub(super) fn renew(ctx: &Context, zone: Name, current: &Zone, expiration: u32) 
 }
 
 impl SigningKey {
+    /// The number for a key from this generation of the seed, in a zone that has the keys `others`.
+    pub fn next_number(generation: u32, others: &[SigningKey]) -> u32 {
+        let numbers = others.iter().map(|key| key.number);
+        numbers.fold(generation << COUNTER_BITS, u32::max) + 1
+    }
+
+    /// The generation of the seed from which its private key derives.
+    pub fn generation(&self) -> u32 {
+        self.number >> COUNTER_BITS
+    }
+
     /// The data of its `DNSKEY`: one that signs keys, too.
     pub fn dnskey(&self) -> Vec<u8> {
         [&[1, 1, 3, self.algorithm][..], &self.public].concat()
