@@ -53,7 +53,7 @@ struct Join {
     /// The API URL of one or more servers. The agent learns the others when it connects
     #[arg(required = true, value_name = "URL", value_delimiter = ',')]
     urls: Vec<String>,
-    /// Leave the cluster that this machine has joined before, and stop its apps
+    /// Stop the apps and join again, even if this machine belongs to another cluster or has missed a key rotation
     #[arg(long)]
     force: bool,
     /// How long to retry while no server is available, in seconds

@@ -13,6 +13,7 @@ mod console;
 mod containers;
 mod contract;
 mod copies;
+mod credentials;
 mod demo;
 mod dependencies;
 mod deployments;

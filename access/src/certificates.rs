@@ -21,7 +21,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// How long clients that trust an authority accept its successor.
-const VOUCHED_FOR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+pub const VOUCHED_FOR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 /// How long the certificate of a server is valid. It is renewed when two thirds of that are over.
 pub(crate) const LIFE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 

@@ -28,7 +28,7 @@ pub mod visitors;
 mod wrong_clock;
 
 pub use certificate_files::{CertificateFiles, CertificateStatus, FilesError};
-pub use certificates::CertificateError;
+pub use certificates::{CertificateError, VOUCHED_FOR};
 pub use dns::{DnsSeed, ECDSA_P256, ED25519, ZoneKey, ds, tsig_secret};
 pub use key_ring::{KeyRing, Step};
 pub use keys::{Keys, KeysError};

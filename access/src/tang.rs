@@ -2,6 +2,8 @@
 //!
 //! Each machine has a signing key and an exchange key. Every server derives them from one secret, so they need no storage and
 //! no leader. A machine that is deleted and registered again gets new keys.
+//!
+//! After a rotation, as in Tang itself, only the newest keys are advertised, and the earlier ones still unlock disks.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -9,6 +11,7 @@ use hkdf::Hkdf;
 use onward_node::{CallError, Freshness, NodeContext, Proposal, Secrets};
 use onward_statemachine::machines::networks::FEATURE_LEVEL;
 use onward_statemachine::machines::registry::{Machine, TANG_SEED};
+use onward_statemachine::secrets::seeds;
 use onward_statemachine::{Actor, Command, Outcome, secrets, system};
 use p256::ecdsa::signature::Signer;
 use p256::ecdsa::{Signature, SigningKey};
@@ -56,19 +59,37 @@ impl DiskKeys {
         })
     }
 
-    /// A machine's keys, from this server's replica alone.
-    pub fn existing(&self, machine: &Machine) -> Result<TangKeys, CallError> {
+    fn newest_generation(&self) -> u32 {
+        self.0.reader.read(|view| seeds::TANG.newest(view))
+    }
+
+    fn of_generation(&self, machine: &Machine, generation: u32) -> Result<TangKeys, CallError> {
         let secrets = self.secrets()?;
         // Before the feature level reserved the name, a user may have stored a value that others know.
         if !self.0.reader.read(secrets::of_servers).kept.contains(TANG_SEED) {
             return Err(CallError::permanent("no disk has been bound to this cluster"));
         }
-        Ok(TangKeys::derive(&secrets.own(TANG_SEED)?.0, machine))
+        let seed = secrets.own(&seeds::TANG.secret(generation))?;
+        Ok(TangKeys::derive(&seed.0, machine))
     }
 
-    /// A machine's keys. The cluster's first request creates the secret, which requires a leader.
+    /// The machine's keys whose exchange key has this thumbprint, and whether a rotation has replaced them. It reads only
+    /// this server's replica.
+    pub fn find(&self, machine: &Machine, thumbprint: &str) -> Result<Option<(TangKeys, bool)>, CallError> {
+        let newest = self.newest_generation();
+        for generation in (0..=newest).rev() {
+            let keys = self.of_generation(machine, generation)?;
+            if keys.is_exchange_key(thumbprint) {
+                return Ok(Some((keys, generation < newest)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// A machine's current keys. The cluster's first request creates the secret, which requires a leader.
     pub async fn get_or_create(&self, machine: &Machine) -> Result<TangKeys, CallError> {
-        if let Ok(keys) = self.existing(machine) {
+        let generation = self.newest_generation();
+        if let Ok(keys) = self.of_generation(machine, generation) {
             return Ok(keys);
         }
         if self.0.reader.read(system::gate).feature_level < FEATURE_LEVEL {
@@ -77,7 +98,9 @@ impl DiskKeys {
             ));
         }
         // If two servers do this at once, the first secret is kept.
-        let keep = self.secrets()?.keep(TANG_SEED, &rand::random::<[u8; 32]>())?;
+        let keep = self
+            .secrets()?
+            .keep(&seeds::TANG.secret(generation), &rand::random::<[u8; 32]>())?;
         let proposal = Proposal::new(Actor::new("applier:machines"), Command::Secrets(keep));
         match self
             .0
@@ -88,7 +111,7 @@ impl DiskKeys {
         {
             Outcome::Accepted { revision, .. } => {
                 self.0.reader.barrier(Freshness::AtLeast(revision)).await?;
-                self.existing(machine)
+                self.of_generation(machine, generation)
             }
             Outcome::Refused { refusal, .. } => Err(CallError::transient(refusal)),
         }
@@ -208,7 +231,7 @@ impl TangKeys {
         Jwk::of(&self.signing.public_key()).has_thumbprint(thumbprint)
     }
 
-    pub fn is_exchange_key(&self, thumbprint: &str) -> bool {
+    fn is_exchange_key(&self, thumbprint: &str) -> bool {
         Jwk::of(&self.exchange.public_key()).has_thumbprint(thumbprint)
     }
 

@@ -65,7 +65,7 @@ pub async fn join(
             // A machine that runs this command at every boot must also start while the servers are down.
             Err(Failure::Unavailable(_)) if !force => return Ok(unchanged(None)),
             Ok(_) | Err(Failure::OtherCluster(_)) if !force => bail!(
-                "this machine is agent {} of another cluster ({}); to stop its apps and leave that cluster, run this command again with --force",
+                "this machine is agent {} of another cluster ({}), or has missed a rotation of its cluster's keys; to stop its apps and join again, run this command again with --force",
                 earlier.node,
                 earlier.cluster
             ),
@@ -115,7 +115,11 @@ pub async fn join(
 
 pub(crate) fn is_server(identity: &Identity, cas: &[Vec<u8>]) -> Result<(), String> {
     identity.verify_server(cas).map_err(|error| {
-        format!("it is not a server of this cluster, or this machine's clock is wrong ({error})")
+        format!(
+            "cannot verify the server ({error}); either it is not a server of this cluster, this machine's clock \
+             is wrong, or this agent missed a rotation of the cluster's keys and must join again (see `onward \
+             alarm list agents`)"
+        )
     })
 }
 

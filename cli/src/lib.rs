@@ -28,7 +28,7 @@ mod tests;
 pub use machines::inventory::read_inventory;
 pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, text};
 
-use access::{git_credential, login, role, secret, team, token};
+use access::{git_credential, invitation, login, role, secret, team, token};
 use clap::Subcommand;
 use deployments::{addons, app, deploy, exec, job, logs, node};
 use history::event;
@@ -232,6 +232,9 @@ commands! {
         /// Create, list and revoke access tokens
         #[command(subcommand, visible_alias = "tokens", after_help = examples!["token create ann --role admin", "token list"])]
         Token(token::Command) => token::run,
+        /// List and revoke the invitations of servers and agents
+        #[command(subcommand, visible_alias = "invitations", after_help = examples!["invitation list", "invitation revoke 3f9a0c21d7e4"])]
+        Invitation(invitation::Command) => invitation::run,
         /// Manage roles and their permissions
         #[command(subcommand, visible_alias = "roles", after_help = examples![
             "role list",

@@ -199,6 +199,16 @@ pub const TOKEN_USES: u8 = 0x58;
 pub const TOKEN_PASSWORDS: u8 = 0x05;
 /// The people behind single sign-on sessions, by token name.
 pub const IDENTITIES: u8 = 0x5f;
+/// The creators of tokens, by token name.
+pub const TOKEN_LINEAGE: u8 = 0xa0;
+/// Tokens by (parent, name).
+pub const TOKEN_CHILDREN: u8 = 0xa1;
+/// The last renewal of the cluster's keys, one row.
+pub const KEY_RENEWAL: u8 = 0xa2;
+/// The issuers of server invitations, by hash.
+pub const INVITATION_ISSUERS: u8 = 0xa3;
+/// The issuers of the join tokens of agents, by hash.
+pub const JOIN_TOKEN_ISSUERS: u8 = 0xa4;
 
 /// Certificates for HTTPS by name.
 pub const CERTIFICATES: u8 = 0x59;

@@ -22,7 +22,7 @@ fn a_token_admits_one_agent_until_it_is_removed() {
     for (wrong, expected) in [
         (
             format!("{secret}x.{fingerprint}"),
-            "unknown, already used or expired",
+            "unknown, already used, expired or revoked",
         ),
         (format!("{secret}.{}", "0".repeat(64)), "does not match the token"),
         (secret.to_owned(), "invalid join token"),

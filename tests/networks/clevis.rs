@@ -34,6 +34,16 @@ fn clevis_opens_a_disk_until_the_machine_is_locked_or_retired() {
     );
     assert!(unlocks(&cluster));
 
+    // A binding outlasts a rotation, so that it can be replaced by one with the new keys.
+    told(&cluster, "machine rotate-disk-keys --yes");
+    assert!(unlocks(&cluster));
+    cluster.file("sss.json", &told(&cluster, "machine tang hpc-1 --sss"));
+    shell(
+        cluster.dir.path(),
+        "clevis luks unbind -f -d disk -s 1; clevis luks bind -d disk -s 1 -k passphrase sss \"$(cat sss.json)\"",
+    );
+    assert!(unlocks(&cluster));
+
     told(&cluster, "machine lock hpc-1 --reason stolen");
     assert!(!unlocks(&cluster));
     told(&cluster, "machine unlock hpc-1");

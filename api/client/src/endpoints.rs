@@ -32,6 +32,9 @@ declare! {
     TOKEN_CREATE = POST "/v1/tokens";
     TOKEN_GET = GET "/v1/tokens/{token}";
     TOKEN_REVOKE = DELETE "/v1/tokens/{token}";
+    TOKEN_DEPENDENTS = GET "/v1/tokens/{token}/dependents";
+    INVITATION_LIST = GET "/v1/invitations";
+    INVITATION_REVOKE = DELETE "/v1/invitations/{id}";
     ROLE_LIST = GET "/v1/roles";
     ROLE_GET = GET "/v1/roles/{role}";
     ROLE_SET = PUT "/v1/roles/{role}";
@@ -250,6 +253,7 @@ declare! {
     SERVICE_ADDRESS_SET = PUT "/v1/service-addresses/{address}";
     SERVICE_ADDRESS_DELETE = DELETE "/v1/service-addresses/{address}";
 
+    DISK_KEYS_ROTATE = POST "/v1/disk-keys/rotate";
     MACHINE_TANG = GET "/v1/machines/{serial}/tang";
     MACHINE_LOCK = PUT "/v1/machines/{serial}/lock";
     MACHINE_UNLOCK = DELETE "/v1/machines/{serial}/lock";

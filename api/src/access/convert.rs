@@ -4,7 +4,7 @@ use crate::convert::{ConvertFrom, TryConvertFrom, time};
 use crate::wire::Invalid;
 use crate::wire::access::{CreateToken, DeleteRole, Event, Role, SetRole, Token, TokenName};
 use onward_statemachine::access::{self, Hash, Rule, RuleError};
-use onward_statemachine::{Fault, Millis, Revision, View};
+use onward_statemachine::{Fault, Millis, Revision, View, journal};
 
 impl ConvertFrom<(String, access::Role)> for Role {
     fn convert_from((name, row): (String, access::Role)) -> Self {
@@ -80,6 +80,7 @@ impl ConvertFrom<(String, access::Token)> for Token {
             expired: false,
             created: row.created.0,
             last_used: None,
+            created_by: None,
         }
     }
 }
@@ -90,7 +91,13 @@ pub(crate) fn token_at(
     view: &dyn View,
     (name, row): (String, access::Token),
 ) -> Result<Token, Fault> {
+    let created_by = match access::lineage(view, &name)? {
+        Some(lineage) => Some(lineage.creator),
+        // For a token that is older than the record of its lineage, the event log may still tell.
+        None => journal::at(view, row.created)?.and_then(|record| record.actor.token().map(str::to_owned)),
+    };
     Ok(Token {
+        created_by,
         expired: row.expires.is_some_and(|expires| expires <= now),
         last_used: access::last_used(view, &name)?.map(time),
         roles: access::roles_of(view, &name, &row)?,
@@ -142,6 +149,7 @@ impl ConvertFrom<access::Event> for Event {
             },
             access::Event::InvitationUsed { by, .. } => Event::InvitationUsed { by },
             access::Event::InvitationEnded { .. } => Event::InvitationEnded {},
+            access::Event::KeysRenewed => Event::KeysRenewed {},
             access::Event::TokensUsed { names } => Event::TokensUsed {
                 names: names.into_iter().collect(),
             },

@@ -1,8 +1,10 @@
 //! Tokens, roles, and invitations of new servers.
 
 pub(crate) mod convert;
+pub(crate) mod derived_keys;
 pub(crate) mod endings;
 pub(crate) mod exposure;
+mod invitations;
 mod join;
 mod renewal;
 mod routes;
@@ -52,7 +54,7 @@ codes!(access::Refusal {
     ExpiresInPast => 400 "token_expires_in_past",
     /// The invitation's lifetime is out of range.
     InvitationTime => 400 "invitation_time",
-    /// The invitation is unknown, already used or expired.
+    /// The invitation is unknown, already used, expired or revoked.
     InvitationInvalid => 403 "invitation_invalid",
     /// Without access control, this operation is allowed only through a server's Unix socket.
     OnlyLocally => 403 "access_only_locally",
@@ -64,13 +66,15 @@ codes!(access::Refusal {
     TeamNotFound => 404 "token_team_not_found",
     /// The settings no longer give the single sign-on session any role.
     SessionSuspended => 401 "session_suspended",
+    /// Only an administrator can create a token, or set its password, if it expires later than the caller's token.
+    OutlivesCaller => 403 "token_outlives_caller",
     /// The cluster is a restore drill, which rejects the tokens in its backup.
     TokenSuspended => 401 "token_suspended",
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {
     crate::sso::routes(sessions::routes(renewal::routes(join::routes(routes::routes(
-        routes,
+        invitations::routes(routes),
     )))))
 }
 
@@ -95,7 +99,8 @@ impl AffectedObjects for Happening {
             }
             Happening::Invited { .. }
             | Happening::InvitationUsed { .. }
-            | Happening::InvitationEnded { .. } => {}
+            | Happening::InvitationEnded { .. }
+            | Happening::KeysRenewed => {}
         }
     }
 }

@@ -1,13 +1,17 @@
 //! `/v1/cluster/keys`: renews the keys of the cluster, after a disk with them was stolen.
 
-use crate::secrets::routes::propose;
+use super::{derived_keys, invitations};
+use crate::deployments::agents;
+use crate::secrets::routes::propose_any;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::problem::{KEYS_NOT_RENEWED, NO_KEYS};
 use crate::server::request::{Call, Json};
 use crate::wire::access::{RenewKeys, RenewedKeys};
-use onward_statemachine::NodeId;
+use onward_access::{Vault, VaultError};
+use onward_statemachine::access::{self, LINEAGE_FEATURE_LEVEL};
+use onward_statemachine::{Command, Fault, Millis, NodeId, View, system};
 
 endpoints! {
     tag "cluster";
@@ -31,7 +35,7 @@ async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {
         command_id: None,
         ..call
     };
-    let (done, recovery_key) = propose(&app, call, |vault, view| vault.renew(view)).await?;
+    let (done, recovery_key) = propose_any(&app, call, commit).await?;
     if !renewal.settled().await {
         return Err(KEYS_NOT_RENEWED.because(
             "the secrets were re-encrypted with the new keys, but this server still accepts the old keys; \
@@ -39,9 +43,36 @@ async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {
         ));
     }
     let keys = keys.shown();
+    let now = services.proposer.now();
     done.answer_with(&RenewedKeys {
         authority: keys.fingerprint(),
         authority_pem: keys.api_authority_pem().to_owned(),
         recovery_key,
+        warnings: services.reader.read(|view| warnings(view, now)),
     })
+}
+
+/// The commit point of a renewal, and the new recovery key. Invitations end in the same revision, so none of them ever
+/// hands out the new keys.
+fn commit(vault: &Vault, view: &dyn View) -> Result<(Command, String), VaultError> {
+    let (reseal, recovery_key) = vault.renew(view)?;
+    let mut command = Command::Secrets(reseal);
+    if system::gate(view)?.feature_level >= LINEAGE_FEATURE_LEVEL {
+        command = Command::Batch(vec![command, Command::Access(access::Command::NoteKeyRenewal)]);
+    }
+    Ok((command, recovery_key))
+}
+
+fn warnings(view: &dyn View, now: Millis) -> Result<Vec<String>, Fault> {
+    let mut warnings = agents::warnings_of_renewal(view)?;
+    warnings.extend(derived_keys::dns_alarms(view)?);
+    warnings.extend(derived_keys::tang_alarm(view)?);
+    if access::last_key_renewal(view)?.is_none() {
+        warnings.push(format!(
+            "below feature level {LINEAGE_FEATURE_LEVEL}, open invitations stay valid (there are {}), and DNSSEC, TSIG \
+             and Tang keys cannot be replaced; finish the upgrade, then rotate the keys again",
+            invitations::open(view, now)?.len()
+        ));
+    }
+    Ok(warnings)
 }

@@ -1,22 +1,31 @@
 //! `/v1/tokens`, `/v1/roles`, `/v1/whoami`.
 
 use super::convert::{built_in_role, token_at};
+use super::invitations;
 use crate::convert::{Convert, ConvertFrom};
 use crate::server::access::{Kind, own_token};
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
-use crate::server::params::{List, Now, Read};
+use crate::server::params::{List, Now, Read, query};
 use crate::server::problem::NOT_FOUND;
-use crate::server::request::{Call, Conditional, Json, Params, Path};
-use crate::wire::access::{CreateToken, Role, Rules, SetRole, Token, WhoAmI};
+use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
+use crate::wire::access::{CreateToken, Dependents, Role, Rules, SetRole, Token, WhoAmI};
 use onward_statemachine::access::{self, BUILT_IN, Command, Grants, Rule};
 use onward_statemachine::{Command as AnyCommand, Fault, Millis, View};
+use std::collections::BTreeSet;
 use std::convert::identity;
 
 const TOKENS: Cursors = Cursors("tokens");
 const ROLES: Cursors = Cursors("roles");
+
+query! {
+    Cascade {
+        /// Also revoke the tokens that this token created, directly or through other tokens.
+        descendants: Option<bool>,
+    }
+}
 
 endpoints! {
     tag "access";
@@ -37,9 +46,13 @@ endpoints! {
     TOKEN_GET => get_token,
         Named(Read, Token), query<Read>, answer<Token>;
 
-    /// Revoke a token
+    /// Revoke a token, which ends its invitations, and list its descendants
     TOKEN_REVOKE => revoke,
-        Named(Write, Token), writes, done;
+        Named(Write, Token), query<Cascade>, writes, answer<Dependents>;
+
+    /// List the tokens and invitations that a token has issued
+    TOKEN_DEPENDENTS => get_dependents,
+        Named(Read, Token), query<Read>, answer<Dependents>;
 
     /// List roles
     ROLE_LIST => roles,
@@ -126,10 +139,54 @@ async fn create(app: App, call: Call, Json(token): Json<CreateToken>) -> Answer 
         .answer()
 }
 
-async fn revoke(app: App, Path(name): Path<String>, call: Call) -> Answer {
-    app.propose(call, AnyCommand::Access(Command::RevokeToken { name }))
-        .await?
+/// What a token has issued; `None` if there is no such token.
+fn dependents(view: &dyn View, now: Millis, name: &str, cascades: bool) -> Result<Option<Dependents>, Fault> {
+    if access::token(view, name)?.is_none() {
+        return Ok(None);
+    }
+    let descendants = access::descendants(view, name)?;
+    let mut issuers = BTreeSet::from([name]);
+    if cascades {
+        issuers.extend(descendants.iter().map(String::as_str));
+    }
+    let invitations = invitations::open(view, now)?
+        .into_iter()
+        .map(|(_, invitation)| invitation)
+        .filter(|it| {
+            it.created_by
+                .as_deref()
+                .is_some_and(|token| issuers.contains(token))
+        })
+        .collect();
+    Ok(Some(Dependents {
+        descendants,
+        invitations,
+    }))
+}
+
+async fn get_dependents(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
+    let now = app.dependencies.proposer.now();
+    let found = app
+        .read(read.fresh, |view| dependents(view, now, &name, false))
+        .await?;
+    found
+        .or_else(|| NOT_FOUND.because(format!("token `{name}` not found")))?
         .answer()
+}
+
+async fn revoke(app: App, Path(name): Path<String>, Params(cascade): Params<Cascade>, call: Call) -> Answer {
+    let cascades = cascade.descendants == Some(true);
+    let now = app.dependencies.proposer.now();
+    let found = app
+        .read(Fresh::default(), |view| dependents(view, now, &name, cascades))
+        .await?;
+    let command = if cascades {
+        Command::RevokeWithDescendants { name }
+    } else {
+        Command::RevokeToken { name }
+    };
+    let done = app.propose(call, AnyCommand::Access(command)).await?;
+    done.answer_with(&found.value.unwrap_or_default())
 }
 
 /// The built-in roles come on the first page.

@@ -80,15 +80,17 @@ const PAGES: [(&str, &str, &str); 15] = [
 
 /// More specific sections of the manual, by topic and wording. The first match counts.
 #[rustfmt::skip]
-const SECTIONS: [(&str, &str, &str); 28] = [
+const SECTIONS: [(&str, &str, &str); 32] = [
     ("members", "is damaged", "troubleshooting.md#damaged-database"),
     ("backups", "`onward recovery ", "disaster-recovery.md#restore-drills-and-paused-work"),
     ("members", "upgrade", "upgrade.md"),
+    ("members", "clock", "troubleshooting.md#clock-skew"),
     ("members", "observer", "standby-site.md#monitor-the-lag"),
     ("members", "no quorum", "troubleshooting.md#quorum-is-lost"),
     ("members", "respond", "troubleshooting.md#a-server-is-down"),
     ("members", "disk", "troubleshooting.md#disk-nearly-full"),
     ("members", "different data", "troubleshooting.md#diverged-state"),
+    ("agents", "missed the rotation", "agents.md#agents-that-miss-a-key-rotation"),
     ("agents", "node pool `", "node-pools.md#failures"),
     ("agents", "Kubernetes cluster `", "kubernetes.md#failures-and-maintenance"),
     ("agents", "listens on all addresses", "debugging-apps.md#app-alarms"),
@@ -103,9 +105,11 @@ const SECTIONS: [(&str, &str, &str); 28] = [
     ("apps", "add-on `", "addons.md"),
     ("apps", "job `", "jobs.md"),
     ("networks", "`onward network address list`", "service-addresses.md"),
+    ("zones", "stolen", "dnssec.md#replace-stolen-keys"),
     ("zones", "DNSSEC", "dnssec.md#keys-and-signatures"),
     ("zones", "forwarders", "dns-resolver.md"),
     ("files", "`onward offload status`", "offload.md#failures"),
+    ("machines", "Tang keys", "disk-encryption.md#replace-stolen-tang-keys"),
     ("machines", "NetBox", "inventory-integrations.md"),
     ("machines", "retir", "machines.md#retire-and-wipe-a-machine"),
     ("machines", "DHCP will not offer", "machines.md#address-conflicts-with-onward-servers"),

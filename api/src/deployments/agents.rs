@@ -10,11 +10,15 @@ use crate::server::request::{Call, Fresh, Json, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Agent, Invite, Invited, Roles};
+use onward_access::VOUCHED_FOR;
 use onward_node::Agents;
 use onward_statemachine::deployments::agents::{self, Command, Invitation, kubernetes};
 use onward_statemachine::deployments::nodes;
-use onward_statemachine::{Command as AnyCommand, Fault, NodeId, Reply, View, secrets};
+use onward_statemachine::{Command as AnyCommand, Fault, NodeId, Reply, Span, View, access, secrets};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// An agent that is marked as lost this soon after a key renewal may already have been offline during it.
+const LOSS_NOTICED_MS: u64 = 10 * 60_000;
 
 codes!(agents::Refusal {
     /// The node is not an agent.
@@ -23,7 +27,7 @@ codes!(agents::Refusal {
     Name => 400 "agent_name",
     /// The lifetime of the join token is out of range.
     Lifetime => 400 "agent_token_lifetime",
-    /// The join token is unknown, used or expired.
+    /// The join token is unknown, used, expired or revoked.
     TokenInvalid => 403 "agent_token_invalid",
     /// There would be too many agents, join tokens or labels.
     TooMany => 409 "agent_too_many",
@@ -128,6 +132,7 @@ fn state(agent: &agents::Agent) -> &'static str {
 /// The number of agents in each state, and an alarm for each lost one. A drained agent is expected to go down.
 pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<String>), Fault> {
     let drained = nodes::drained(view)?;
+    let renewal = access::last_key_renewal(view)?;
     let mut counts = BTreeMap::new();
     let mut alarms = Vec::new();
     for (node, agent) in agents::list(view)? {
@@ -142,6 +147,12 @@ pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<Stri
                 "Kubernetes cluster `{0}` has not been used since the restore; run `onward kubernetes add {0}` again",
                 agent.name
             ));
+        } else if renewal.is_some_and(|renewal| agent.lost_since <= Some(renewal.at.plus(LOSS_NOTICED_MS))) {
+            alarms.push(format!(
+                "agent {node} ({}) is unreachable and may have missed the rotation of the cluster's keys; {}",
+                agent.name,
+                rejoining(node)
+            ));
         } else {
             alarms.push(format!(
                 "agent {node} ({}) is unreachable; check the machine, or remove the agent with `onward node remove {node}`",
@@ -150,6 +161,30 @@ pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<Stri
         }
     }
     Ok((counts, alarms))
+}
+
+/// What to do about an agent that does not have the CA of the last key renewal.
+fn rejoining(node: NodeId) -> String {
+    format!(
+        "unless it connects within {} of the rotation, it must join again: run `onward node invite --replaces \
+         {node}`, and add `--force` to the printed command",
+        Span(VOUCHED_FOR.as_millis() as u64)
+    )
+}
+
+/// A warning for each agent that is offline while the cluster's keys are renewed.
+pub(crate) fn warnings_of_renewal(view: &dyn View) -> Result<Vec<String>, Fault> {
+    let mut warnings = Vec::new();
+    for (node, agent) in agents::list(view)? {
+        if !agent.is_ready() && kubernetes::get(view, node)?.is_none() {
+            warnings.push(format!(
+                "agent {node} ({}) is offline; {}",
+                agent.name,
+                rejoining(node)
+            ));
+        }
+    }
+    Ok(warnings)
 }
 
 impl ConvertFrom<agents::Agent> for Agent {

@@ -4,7 +4,7 @@
 //! Only what manifests declare comes back, and nothing is removed whose data or hardware the log could not bring back.
 
 use super::changed;
-use crate::dns::zones::history::{Earlier, Resigning, seed_for};
+use crate::dns::zones::history::{Earlier, Resigning, seeds_for};
 use crate::journal::Areas;
 use crate::kinds::{EXPORT_BYTES_MAX, TooMuch, export, json};
 use crate::manifest::routes::shown;
@@ -133,7 +133,7 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
              with `objects` or `areas`"
         ))
     })?;
-    let seed = seed_for(app, &zones).await?;
+    let seeds = seeds_for(app, &zones).await?;
     if subjects.iter().filter_map(kind).count() > OBJECTS_MAX {
         return Err(FIELD_INVALID.because(format!(
             "more than {OBJECTS_MAX} objects changed since revision {to}; select fewer with `objects` or \
@@ -163,7 +163,7 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
         let stays = |key| format!("{key} is not reverted: it has a lease or a short retention");
         found.reversal.stays.extend(skipped.iter().map(stays));
         for zone in &zones {
-            found.restore_zone(view, zone, seed.as_ref())?;
+            found.restore_zone(view, zone, &seeds)?;
         }
         found
             .reversal
@@ -292,7 +292,7 @@ impl Return {
         &mut self,
         view: &dyn View,
         earlier: &Earlier,
-        seed: Option<&DnsSeed>,
+        seeds: &[Option<DnsSeed>],
     ) -> Result<(), Fault> {
         let Reversal { plan, stays, .. } = &mut self.reversal;
         let name = earlier.zone.to_string();
@@ -304,7 +304,7 @@ impl Return {
             return Ok(());
         };
         stays.extend(earlier.lost_primaries(view)?);
-        match earlier.resigning(view, seed)? {
+        match earlier.resigning(view, seeds)? {
             Resigning::Unchanged => {}
             Resigning::Stays(why) => stays.push(why),
             Resigning::Restore(mut command, difference) => {

@@ -1,16 +1,20 @@
 //! The Tang parameters and the locks of machines.
 
 use super::names;
+use crate::secrets::routes::propose;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
-use crate::server::problem::{NO_KEYS, NOT_FOUND};
-use crate::server::request::{Call, MaybeJson, Params, Path};
+use crate::server::problem::{NO_KEYS, NOT_FOUND, not_proposed};
+use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
 use crate::wire::disk_keys::Tang;
 use crate::wire::latest::machines::Reason;
-use onward_statemachine::Command as AnyCommand;
+use onward_access::Vault;
+use onward_node::ProposeError;
 use onward_statemachine::machines::registry::{self, Command};
+use onward_statemachine::secrets::{self, seeds};
+use onward_statemachine::{Command as AnyCommand, View, system};
 
 endpoints! {
     tag "machines";
@@ -18,6 +22,10 @@ endpoints! {
     /// Get the Tang URLs and thumbprint with which a machine encrypts its disks
     MACHINE_TANG => tang,
         Named(Read, Machine), query<Read>, answer<Tang>;
+
+    /// Give all machines new Tang keys; the earlier keys still unlock the disks that are bound to them
+    DISK_KEYS_ROTATE => rotate,
+        Only(Write, Cluster), logs_who, done;
 
     /// Withhold a machine's disk keys
     MACHINE_LOCK => lock,
@@ -50,6 +58,33 @@ async fn tang(app: App, Path(serial): Path<String>, Params(read): Params<Read>) 
         refused: denial.map(str::to_owned),
     };
     found.map(|_| tang).answer()
+}
+
+async fn rotate(app: App, call: Call) -> Answer {
+    let current = app
+        .read(Fresh::default(), |view| system::gate(view))
+        .await?
+        .value
+        .feature_level;
+    if current < seeds::FEATURE_LEVEL {
+        let needed = seeds::FEATURE_LEVEL;
+        return Err(not_proposed(&ProposeError::TooNew { needed, current }));
+    }
+    // A retry has another seed, so it is a different command.
+    let call = Call {
+        command_id: None,
+        ..call
+    };
+    let seed = onward_access::new_secret();
+    let keep = |vault: &Vault, view: &dyn View| {
+        let newest = seeds::TANG.newest(view)?;
+        let exists = secrets::of_servers(view)?
+            .kept
+            .contains(&seeds::TANG.secret(newest));
+        let name = seeds::TANG.secret(newest + u32::from(exists));
+        Ok((vault.keep(view, &name, seed.as_bytes())?, ()))
+    };
+    propose(&app, call, keep).await?.0.answer()
 }
 
 async fn lock(

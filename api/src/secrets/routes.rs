@@ -89,8 +89,20 @@ pub(crate) async fn with_vault<T: Send>(
 /// again.
 pub(crate) async fn propose<T: Send>(
     app: &App,
-    mut call: Call,
+    call: Call,
     make: impl Fn(&Vault, &dyn View) -> Result<(Command, T), VaultError> + Send + Sync,
+) -> Result<(Done, T), Problem> {
+    propose_any(app, call, |vault, view| {
+        make(vault, view).map(|(command, with)| (AnyCommand::Secrets(command), with))
+    })
+    .await
+}
+
+/// As [`propose`], for a batch that also changes other areas.
+pub(crate) async fn propose_any<T: Send>(
+    app: &App,
+    mut call: Call,
+    make: impl Fn(&Vault, &dyn View) -> Result<(AnyCommand, T), VaultError> + Send + Sync,
 ) -> Result<(Done, T), Problem> {
     let mut tries = 0..TRIES_MAX;
     let patience = Instant::now() + FIRST_KEY_TIMEOUT;
@@ -107,7 +119,7 @@ pub(crate) async fn propose<T: Send>(
             command_id: None,
             actor: call.actor.clone(),
         };
-        match app.propose(call, AnyCommand::Secrets(command)).await {
+        match app.propose(call, command).await {
             Err(problem) if problem.0.code == Refusal::Outdated.code().code && tries.next().is_some() => {
                 call = again;
             }

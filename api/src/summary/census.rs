@@ -1,6 +1,7 @@
 //! The part of a summary that the log has: counts, and the alarms that follow from them.
 
 use super::collector::{Collector, few, findings};
+use crate::access::derived_keys;
 use crate::alarms::finding::Finding;
 use crate::alarms::fixes::Action;
 use crate::deployments::apps::condition;
@@ -47,6 +48,13 @@ pub(super) fn census(view: &dyn View, now: Millis, raised: &mut Collector) -> Re
         "onward network list",
     );
     count_zones(view, now, &mut summary, raised)?;
+    raised.raise_few(
+        "zones",
+        Warning,
+        derived_keys::dns_alarms(view)?,
+        "onward alarm list zones",
+    );
+    raised.raise("machines", Warning, derived_keys::tang_alarm(view)?);
     count_services(view, &mut summary, raised)?;
     count_space(view, &mut summary, raised)?;
     let site = settings::site(view)?;

@@ -1,6 +1,7 @@
 //! Authentication and authorization: logins, tokens, roles and secrets.
 
 pub(crate) mod git_credential;
+pub(crate) mod invitation;
 pub(crate) mod login;
 pub(crate) mod role;
 pub(crate) mod secret;

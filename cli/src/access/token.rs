@@ -1,5 +1,6 @@
 //! `onward token` and `onward whoami`: the credentials of people and programs.
 
+use super::invitation::invitee;
 use crate::shell::{Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples};
 use chrono::{DateTime, TimeDelta, Utc};
 use clap::Args;
@@ -26,7 +27,14 @@ commands! {
         #[command(after_help = examples!["token get ci"])]
         Get(Get) => get,
         /// Revoke a token so that it can no longer be used
-        #[command(visible_alias = "rm", after_help = examples!["token revoke ci", "token revoke ci --yes"])]
+        ///
+        /// Its open invitations end with it. The tokens that it created are listed, and stay valid unless you pass
+        /// --descendants.
+        #[command(visible_alias = "rm", after_help = examples![
+            "token revoke ci",
+            "token revoke ci --yes",
+            "token revoke ann --descendants   also revoke the tokens that ann created",
+        ])]
         Revoke(Revoke) => revoke,
     }
 }
@@ -47,7 +55,8 @@ pub struct Create {
     /// Make the token a member of this team, which needs no role; may be repeated
     #[arg(long = "team", value_name = "TEAM", value_delimiter = ',')]
     teams: Vec<String>,
-    /// How long the token is valid, such as 12h or 90d. By default, the token never expires
+    /// How long the token is valid, such as 12h or 90d. By default, the token never expires. Only
+    /// administrators can create a token that outlives their own
     #[arg(long, value_name = "TIME", value_parser = duration)]
     expires: Option<Duration>,
 }
@@ -64,6 +73,9 @@ pub struct Get {
 pub struct Revoke {
     /// The name of the token
     name: String,
+    /// Also revoke the tokens that this token created, directly or through other tokens
+    #[arg(long)]
+    descendants: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -111,7 +123,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
         .await?;
     let now = session.now;
     session.output.show(&tokens, |tokens| {
-        let mut table = Table::new(&["NAME", "ROLES", "EXPIRES", "USED"], &["CREATED"]);
+        let mut table = Table::new(&["NAME", "ROLES", "EXPIRES", "USED"], &["CREATED", "CREATED BY"]);
         for token in &tokens.items {
             table.push(vec![
                 Cell::from(&token.name),
@@ -122,6 +134,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
                 },
                 Cell::maybe(token.last_used.map(|hour| since(hour, now))),
                 Cell::from(token.created),
+                Cell::maybe(token.created_by.as_ref()),
             ]);
         }
         table
@@ -154,7 +167,13 @@ fn details(token: &Token) -> Details {
                 format!("{} (rounded down to the hour)", hour.0.format("%F %H:%M UTC"))
             }),
         )
-        .field("created", format!("revision {}", token.created))
+        .field(
+            "created",
+            match &token.created_by {
+                Some(creator) => format!("revision {}, by token {creator}", token.created),
+                None => format!("revision {}", token.created),
+            },
+        )
 }
 
 async fn get(session: &mut Session<'_>, Get { name }: Get) -> Result {
@@ -162,11 +181,48 @@ async fn get(session: &mut Session<'_>, Get { name }: Get) -> Result {
     session.output.show(&token, |token| details(&token.value))
 }
 
-async fn revoke(session: &mut Session<'_>, Revoke { name, yes }: Revoke) -> Result {
-    session.output.confirm(&format!("revoke token `{name}`"), yes)?;
-    let done = session.client.token_revoke(&name).await?;
+async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
+    let Revoke {
+        name,
+        descendants,
+        yes,
+    } = arguments;
+    let mut question = format!("revoke token `{name}`");
+    // The caller may lack the permission to read what it may revoke.
+    if !yes
+        && session.output.interactive()
+        && let Ok(found) = session.client.token_dependents(&name).await
+        && !found.value.descendants.is_empty()
+    {
+        let names = found.value.descendants.join(", ");
+        if descendants {
+            question = format!("{question} and its descendants ({names})");
+        } else {
+            question =
+                format!("{question}, but keep its descendants ({names}), which --descendants would revoke");
+        }
+    } else if descendants {
+        question.push_str(" and its descendants");
+    }
+    session.output.confirm(&question, yes)?;
+    let done = session.client.token_revoke_with(&name, descendants).await?;
     session.output.done(&done, |done| {
-        format!("revoked token `{name}` at revision {}", done.revision)
+        let mut lines = vec![format!("revoked token `{name}` at revision {}", done.revision)];
+        for invitation in &done.value.invitations {
+            lines.push(format!("ended invitation {} ({})", invitation.id, invitee(invitation)));
+        }
+        let names = done.value.descendants.join(", ");
+        if !names.is_empty() {
+            lines.push(if descendants {
+                format!("revoked its descendants: {names}")
+            } else {
+                format!(
+                    "warning: its descendants were not revoked: {names}; revoke those that are no longer needed \
+                     with `onward token revoke NAME`"
+                )
+            });
+        }
+        lines.join("\n")
     })
 }
 

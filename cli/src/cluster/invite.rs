@@ -1,5 +1,6 @@
 //! `onward cluster invite`: the invitation that a new server needs to join.
 
+use crate::access::invitation::warn_if_shortened;
 use crate::shell::{Failure, Result, Session, duration};
 use clap::Args;
 use onward_api_client::client::{Client, Error, hash_digits, new_secret};
@@ -105,6 +106,7 @@ pub(crate) async fn invite(
         ..make(&session.client, valid, replaces).await?
     };
     if !session.output.structured() {
+        warn_if_shortened(session, valid).await;
         session.output.message(
             "run this command on the new server (it works only once; append `--serve` to also start \
                  the server):",

@@ -135,6 +135,9 @@ async fn renew_keys(session: &mut Session<'_>, stolen: u64) -> Result {
          valid; issue new ones.\n",
         renewed.recovery_key, renewed.authority
     ));
+    for warning in &renewed.warnings {
+        session.output.message(&format!("warning: {warning}\n"));
+    }
     Ok(())
 }
 

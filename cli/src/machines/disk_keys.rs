@@ -1,4 +1,4 @@
-//! `onward machine tang`, `lock` and `unlock`: the disk keys of machines.
+//! `onward machine tang`, `rotate-disk-keys`, `lock` and `unlock`: the disk keys of machines.
 
 use super::chosen;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone};
@@ -13,6 +13,14 @@ pub struct Tang {
     /// Print only the configuration for Clevis's `sss` pin
     #[arg(long)]
     sss: bool,
+}
+
+/// Arguments of `machine rotate-disk-keys`.
+#[derive(Debug, Args)]
+pub struct Rotate {
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
 }
 
 /// Arguments of `machine lock`.
@@ -41,6 +49,21 @@ pub(super) async fn tang(session: &mut Session<'_>, Tang { serial, sss }: Tang) 
             .field("disk keys", keys)
             .field("thumbprint", &tang.thumbprint)
             .field("urls", tang.urls.join(" "))
+    })
+}
+
+pub(super) async fn rotate(session: &mut Session<'_>, Rotate { yes }: Rotate) -> Result {
+    session
+        .output
+        .confirm("give all machines new Tang keys and thumbprints", yes)?;
+    let done = session.client.disk_keys_rotate().await?;
+    session.output.done(&done, |done| {
+        format!(
+            "rotated the Tang keys at revision {}. Encrypted disks still depend on the earlier keys: bind each \
+             one again with the output of `onward machine tang SERIAL --sss`, and remove its old binding. Back up \
+             the cluster first, because earlier backups lack the new keys",
+            done.revision
+        )
     })
 }
 

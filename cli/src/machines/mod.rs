@@ -89,6 +89,11 @@ commands! {
         /// Show the Tang URLs and thumbprint with which a machine encrypts its disks
         #[command(after_help = examples!["machine tang hpc-08", "machine tang hpc-08 --sss"])]
         Tang(disk_keys::Tang) => disk_keys::tang,
+        /// Give all machines new Tang keys, for example after the theft of a server
+        ///
+        /// Disks that are bound to the earlier keys still unlock. Bind each of them again to protect it.
+        #[command(after_help = examples!["machine rotate-disk-keys", "machine rotate-disk-keys --yes"])]
+        RotateDiskKeys(disk_keys::Rotate) => disk_keys::rotate,
         /// Withhold the disk keys of machines, for example after a theft
         #[command(after_help = examples!["machine lock hpc-08 --reason stolen", "machine lock S1001 S1002"])]
         Lock(disk_keys::Lock) => disk_keys::lock,

@@ -125,14 +125,17 @@ pub(crate) async fn recover(
     let (serial, thumbprint) = split(&path, "rec")?;
     let client = address(client, browser);
     let machine = admit(&node, serial, client)?;
-    let keys = DiskKeys((*node).clone()).existing(&machine)?;
-    if !keys.is_exchange_key(thumbprint) {
+    let Some((keys, is_replaced)) = DiskKeys((*node).clone()).find(&machine, thumbprint)? else {
         return Err(Refusal::UnknownKey {
             serial: machine.serial,
         });
-    }
+    };
     let point = keys.recover(&body).ok_or(Refusal::Request)?;
-    tracing::info!(serial = %machine.serial, ?client, "disk key recovered");
+    if is_replaced {
+        tracing::warn!(serial = %machine.serial, ?client, "disk key recovered with a replaced Tang key; bind the disk again");
+    } else {
+        tracing::info!(serial = %machine.serial, ?client, "disk key recovered");
+    }
     Ok(([(header::CONTENT_TYPE, "application/jwk+json")], point).into_response())
 }
 

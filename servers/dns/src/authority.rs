@@ -74,8 +74,8 @@ impl Authority {
     /// The answer for a name; `None` for names of others.
     pub(crate) fn answer(&self, name: &Name, kind: u16, asker: &Asker, notes: Notes<'_>) -> Option<Own> {
         let signer = asker.wants_signatures.then(|| {
-            // Load the seed before reading the state, since loading reads the state too.
-            self.signer.seed();
+            // Load the seeds before reading the state, since loading reads the state too.
+            self.signer.load_seeds();
             &*self.signer
         });
         let terms = Terms {

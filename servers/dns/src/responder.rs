@@ -77,10 +77,11 @@ pub(crate) struct Responder {
 
 impl Responder {
     pub(crate) fn new(zone: Zone, config: &Config, context: NodeContext) -> Self {
-        let signer = Arc::new(Signer::new(context.secrets.clone()));
+        let signer = Arc::new(Signer::new(context.reader.clone(), context.secrets.clone()));
+        signer.load_seeds();
         let keys = Keys::new(context.reader.clone(), context.secrets.clone(), signer.clone());
         // Servers that share the secret accept each other's cookies; without it, each server has its own.
-        let secret = match signer.seed() {
+        let secret = match signer.seed(0) {
             Some(seed) => seed.shared("cookies", 0, 16),
             None => RandomState::new().hash_one(0).to_be_bytes().repeat(2),
         };
@@ -281,7 +282,7 @@ impl Responder {
         let serial = transfer::serial(&request.message).filter(|_| !is_whole);
         let this = Arc::clone(self);
         let work = move || {
-            this.signer.seed();
+            this.signer.load_seeds();
             let Request {
                 message,
                 name,

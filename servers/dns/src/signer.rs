@@ -1,10 +1,12 @@
 //! Signatures of zones (RFC 4034). All servers make the same ones, out of what the log has and the secret that they share.
 
 use onward_access::{DnsSeed, ZoneKey};
-use onward_node::Secrets;
+use onward_node::{Reader, Secrets};
+use onward_statemachine::Revision;
 use onward_statemachine::dns::zones::{
-    Data, Denial, Name, SEED, Set, Sets, Signing, SigningKey, Stage, Zone, canonical, kind,
+    Data, Denial, Name, Set, Sets, Signing, SigningKey, Stage, Zone, canonical, kind,
 };
+use onward_statemachine::secrets::{self, seeds};
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
@@ -17,52 +19,82 @@ const CLASS_IN: u16 = 1;
 const DIGEST_SHA256: u8 = 2;
 
 type SignatureCache = HashMap<[u8; 32], Arc<[u8]>>;
-type Keys = HashMap<(Name, u8, u32), Arc<ZoneKey>>;
+/// Private keys by their public keys.
+type Keys = HashMap<Vec<u8>, Arc<ZoneKey>>;
+
+#[derive(Default)]
+struct Seeds {
+    /// The last change of any secret when they were read; `None` if they have to be read again.
+    as_of: Option<Revision>,
+    by_generation: HashMap<u32, Arc<DnsSeed>>,
+}
 
 pub(crate) struct Signer {
+    reader: Arc<dyn Reader>,
     secrets: Option<Arc<dyn Secrets>>,
-    seed: RwLock<Option<Arc<DnsSeed>>>,
+    seeds: RwLock<Seeds>,
     keys: RwLock<Keys>,
     /// Signatures by the hash of the key and the signed data.
     made: [Mutex<SignatureCache>; SHARDS],
 }
 
 impl Signer {
-    pub(crate) fn new(secrets: Option<Arc<dyn Secrets>>) -> Self {
+    pub(crate) fn new(reader: Arc<dyn Reader>, secrets: Option<Arc<dyn Secrets>>) -> Self {
         Signer {
+            reader,
             secrets,
-            seed: RwLock::default(),
+            seeds: RwLock::default(),
             keys: RwLock::default(),
             made: Default::default(),
         }
     }
 
-    /// The seed of the keys, if there is one. It reads the state, so it must not be called during a read.
-    pub(crate) fn seed(&self) -> Option<Arc<DnsSeed>> {
-        if let Some(seed) = &*self.seed.read().unwrap_or_else(PoisonError::into_inner) {
-            return Some(Arc::clone(seed));
+    /// Brings the seeds up to date. It reads the state, so it must not be called during a read.
+    pub(crate) fn load_seeds(&self) {
+        let Some(opener) = &self.secrets else {
+            return;
+        };
+        let as_of = self.reader.read(secrets::sealing_key).map(|key| key.changed);
+        if self.seeds.read().unwrap_or_else(PoisonError::into_inner).as_of == as_of {
+            return;
         }
-        let secret = self.secrets.as_ref()?.own(SEED).ok()?;
-        let seed = Arc::new(DnsSeed::new(secret.0));
-        *self.seed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&seed));
-        Some(seed)
+        let newest = self.reader.read(|view| seeds::DNS.newest(view));
+        let open = |generation| {
+            let secret = opener.own(&seeds::DNS.secret(generation)).ok()?;
+            Some((generation, Arc::new(DnsSeed::new(secret.0))))
+        };
+        let by_generation = (0..=newest).filter_map(open).collect();
+        *self.seeds.write().unwrap_or_else(PoisonError::into_inner) = Seeds { as_of, by_generation };
+    }
+
+    /// A generation of the seed, as of the last [`Signer::load_seeds`].
+    pub(crate) fn seed(&self, generation: u32) -> Option<Arc<DnsSeed>> {
+        let seeds = self.seeds.read().unwrap_or_else(PoisonError::into_inner);
+        let found = seeds.by_generation.get(&generation).cloned();
+        drop(seeds);
+        if found.is_none() {
+            self.seeds.write().unwrap_or_else(PoisonError::into_inner).as_of = None;
+        }
+        found
     }
 
     fn key(&self, zone: &Name, key: &SigningKey) -> Option<Arc<ZoneKey>> {
-        let id = (zone.clone(), key.algorithm, key.number);
-        if let Some(found) = self.keys.read().unwrap_or_else(PoisonError::into_inner).get(&id) {
+        if let Some(found) = self
+            .keys
+            .read()
+            .unwrap_or_else(PoisonError::into_inner)
+            .get(&key.public)
+        {
             return Some(Arc::clone(found));
         }
-        let seed = self.seed.read().unwrap_or_else(PoisonError::into_inner).clone()?;
+        let seed = self.seed(key.generation())?;
         let made = seed.zone_key(&zone.to_string(), key.algorithm, key.number)?;
         if made.public() != key.public {
-            // The secret has changed since.
-            *self.seed.write().unwrap_or_else(PoisonError::into_inner) = None;
             return None;
         }
         let made = Arc::new(made);
         let mut keys = self.keys.write().unwrap_or_else(PoisonError::into_inner);
-        keys.insert(id, Arc::clone(&made));
+        keys.insert(key.public.clone(), Arc::clone(&made));
         Some(made)
     }
 

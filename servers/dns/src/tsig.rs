@@ -53,10 +53,11 @@ impl Keys {
         };
         let secret = match &row.secret {
             Some(secret) => onward_access::tsig_secret(&self.secrets.as_ref()?.own(secret).ok()?.0)?,
-            None => self
-                .signer
-                .seed()?
-                .shared(&name.to_string(), row.created.0, length),
+            None => {
+                self.signer.load_seeds();
+                let seed = self.signer.seed(self.reader.read(|view| row.generation(view)))?;
+                seed.shared(&name.to_string(), row.created.0, length)
+            }
         };
         let domain = super::answer::domain(name).try_to_name().ok()?;
         let key = Key::new(algorithm, &secret, domain, None, None).ok()?;

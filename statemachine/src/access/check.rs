@@ -1,3 +1,5 @@
+use super::invitations::ISSUERS;
+use super::lineage::{CHILDREN, LINEAGE};
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
 use std::ops::ControlFlow;
@@ -29,6 +31,34 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
             broken(format!(
                 "stored token data is inconsistent: session `{name}` has no token"
             ));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    LINEAGE.scan(view, &Range::all(), Order::Ascending, |name, lineage| {
+        let is_linked = match lineage.parent {
+            Some(parent) => {
+                TOKENS.contains(view, &parent)? && CHILDREN.contains(view, &(parent, name.clone()))?
+            }
+            None => true,
+        };
+        if !is_linked || !TOKENS.contains(view, &name)? {
+            broken(format!(
+                "stored token data is inconsistent: token `{name}` or its parent does not exist"
+            ));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    CHILDREN.scan(view, &Range::all(), Order::Ascending, |(parent, name), ()| {
+        if LINEAGE.get(view, &name)?.and_then(|it| it.parent).as_ref() != Some(&parent) {
+            broken(format!(
+                "stored token data is inconsistent: token `{name}` is not a child of `{parent}`"
+            ));
+        }
+        Ok(ControlFlow::Continue(()))
+    })?;
+    ISSUERS.scan(view, &Range::all(), Order::Ascending, |hash, _| {
+        if !INVITATIONS.contains(view, &hash)? {
+            broken("an issuer is recorded for an invitation that does not exist".to_owned());
         }
         Ok(ControlFlow::Continue(()))
     })?;

@@ -1,11 +1,11 @@
 use super::grants::{Grants, Needs, Objects};
-use super::query::{grants_of, grants_of_actor, invitation, is_required, is_unnoted, role, token, token_of};
+use super::query::{grants_of, grants_of_actor, is_required, is_unnoted, role, token, token_of};
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at, of_members};
 use super::types::*;
-use super::{Event, sso, users};
+use super::{Event, invitations, lineage, sso, users};
 use crate::core::{
-    Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Stop,
-    View, check_label,
+    Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Span,
+    Stop, View, check_label,
 };
 use crate::log::system;
 use crate::teams;
@@ -66,6 +66,12 @@ pub enum Command {
     GrantRole { name: String, role: String },
     /// Take a role from a token.
     RevokeRole { name: String, role: String },
+    /// Revoke a token and all tokens that it created, directly or through others.
+    RevokeWithDescendants { name: String },
+    /// End a server's invitation, if it exists.
+    RevokeInvitation { hash: Hash },
+    /// Record that the cluster's keys are renewed, which ends all invitations of servers and agents.
+    NoteKeyRenewal,
 }
 
 impl Properties for Command {
@@ -80,9 +86,12 @@ impl Properties for Command {
             | Command::NoteUses { .. }
             | Command::SetPassword { .. }
             | Command::GrantRole { .. }
+            | Command::NoteKeyRenewal
             | Command::SignIn { .. } => DiskEffect::Keeps,
             Command::DeleteRole { .. }
             | Command::RevokeToken { .. }
+            | Command::RevokeWithDescendants { .. }
+            | Command::RevokeInvitation { .. }
             | Command::RevokeRole { .. }
             | Command::SignOut => DiskEffect::Frees,
         }
@@ -99,6 +108,9 @@ impl Properties for Command {
             Command::SetPassword { .. } | Command::GrantRole { .. } | Command::RevokeRole { .. } => {
                 USERS_FEATURE_LEVEL
             }
+            Command::RevokeWithDescendants { .. }
+            | Command::RevokeInvitation { .. }
+            | Command::NoteKeyRenewal => LINEAGE_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -115,11 +127,15 @@ impl Needs for Command {
             }
             Command::CreateToken { name, .. }
             | Command::RevokeToken { name }
+            | Command::RevokeWithDescendants { name }
             | Command::GrantRole { name, .. }
             | Command::RevokeRole { name, .. } => {
                 need(Verb::Write, Kind::Token, Objects::named(name));
             }
-            Command::Invite { .. } | Command::UseInvitation { .. } => {
+            Command::Invite { .. }
+            | Command::UseInvitation { .. }
+            | Command::RevokeInvitation { .. }
+            | Command::NoteKeyRenewal => {
                 need(Verb::Write, Kind::Invitation, Objects::ONLY);
             }
             // Only members propose this command.
@@ -173,7 +189,7 @@ pub enum Refusal {
     #[error("the invitation lifetime must be between 1 and {INVITATION_MS_MAX} ms (got {valid_ms} ms)")]
     InvitationTime { valid_ms: u64 },
     #[error(
-        "the invitation is unknown, already used or expired; create a new one with `onward cluster invite`"
+        "the invitation is unknown, already used, expired or revoked; create a new one with `onward cluster invite`"
     )]
     InvitationInvalid,
     /// The request has no token, since none is required.
@@ -201,6 +217,12 @@ pub enum Refusal {
     TeamNotFound { name: String },
     #[error("the session `{token}` has no role any more, because `sso.roles` or `sso.issuer` has changed")]
     SessionSuspended { token: String },
+    #[error(
+        "token `{token}` expires in {}, so it cannot give access that lasts longer; choose an earlier expiration \
+         time, or ask an administrator",
+        Span(*.left_ms)
+    )]
+    OutlivesCaller { token: String, left_ms: u64 },
     #[error(
         "token `{token}` comes from the backup, and is rejected because this cluster is a restore drill; use the \
          server's Unix socket, or create a new token there"
@@ -323,7 +345,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             Some(_) => Ok(Accepted::event(Event::TokenRevoked { name: name.clone() })),
             None => refuse(Refusal::TokenNotFound { name: name.clone() }),
         },
-        Command::Invite { hash, valid_ms } => invite(view, ctx, hash, *valid_ms),
+        Command::Invite { hash, valid_ms } => invitations::invite(view, ctx, hash, *valid_ms),
         Command::SignIn {
             name,
             hash,
@@ -334,14 +356,10 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
         Command::SetPassword { name, password } => users::set_password(view, ctx, name, password),
         Command::GrantRole { name, role } => users::grant_role(view, ctx, name, role),
         Command::RevokeRole { name, role } => users::revoke_role(view, name, role),
-        Command::UseInvitation { hash, by } => match invitation(view, hash)? {
-            Some(Invitation { expires, used_by }) if expires > ctx.now => match used_by {
-                None => Ok(Accepted::event(Event::InvitationUsed { hash: *hash, by: *by })),
-                Some(before) if before == *by => Ok(Accepted::unchanged()),
-                Some(_) => refuse(Refusal::InvitationInvalid),
-            },
-            _ => refuse(Refusal::InvitationInvalid),
-        },
+        Command::UseInvitation { hash, by } => invitations::accept(view, ctx, *hash, *by),
+        Command::RevokeInvitation { hash } => invitations::revoke(view, *hash),
+        Command::RevokeWithDescendants { name } => lineage::revoke_with_descendants(view, ctx, name),
+        Command::NoteKeyRenewal => Ok(Accepted::event(Event::KeysRenewed)),
         Command::NoteUses { names } => {
             let mut new = BTreeSet::new();
             for name in names {
@@ -435,6 +453,7 @@ fn check_new_token(
     if expires.is_some_and(|expires| expires <= ctx.now) {
         return refuse(Refusal::ExpiresInPast);
     }
+    lineage::check_lifetime(view, ctx, expires)?;
     if token(view, name)?.is_some() {
         return refuse(Refusal::TokenExists {
             name: name.to_owned(),
@@ -454,31 +473,4 @@ pub(crate) fn token_with(view: &dyn View, role: &str) -> Result<Option<String>, 
         .into_iter()
         .find(|(_, token)| token.roles.iter().any(|name| name == role));
     Ok(found.map(|(name, _)| name))
-}
-
-/// Invites a server. Invitations that have expired make room first.
-fn invite(view: &dyn View, ctx: &Context, hash: &Hash, valid_ms: u64) -> Decision<Event, Refusal> {
-    if !(1..=INVITATION_MS_MAX).contains(&valid_ms) {
-        return refuse(Refusal::InvitationTime { valid_ms });
-    }
-    if invitation(view, hash)?.is_some() {
-        return refuse(Refusal::SecretTaken);
-    }
-    let (mut events, mut left) = (Vec::new(), 1);
-    for (hash, invitation) in INVITATIONS.list(view, &Range::all(), INVITATIONS_MAX)? {
-        if invitation.expires > ctx.now {
-            left += 1;
-            continue;
-        }
-        let hash = hash
-            .try_into()
-            .map_err(|_| Fault::corrupt("an invitation has an invalid hash"))?;
-        events.push(Event::InvitationEnded { hash });
-    }
-    check_count("invitations", left, INVITATIONS_MAX)?;
-    events.push(Event::Invited {
-        hash: *hash,
-        expires: ctx.now.plus(valid_ms),
-    });
-    Ok(Accepted::events(events))
 }

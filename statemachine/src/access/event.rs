@@ -1,3 +1,6 @@
+use super::invitations::ISSUERS;
+use super::issuers::{Issuer, KEY_RENEWAL, KeyRenewal};
+use super::lineage;
 use super::rules::Rule;
 use super::types::*;
 use crate::core::{Context, Fault, Millis, Txn};
@@ -63,6 +66,8 @@ pub enum Event {
         name: String,
         roles: Vec<String>,
     },
+    /// The cluster's keys were renewed.
+    KeysRenewed,
 }
 
 fn put_token(
@@ -101,7 +106,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             hash,
             roles,
             expires,
-        } => put_token(txn, ctx, name, hash, roles.clone(), *expires),
+        } => {
+            put_token(txn, ctx, name, hash, roles.clone(), *expires);
+            lineage::record(txn, ctx, name)?;
+        }
         Event::SignedIn {
             name,
             hash,
@@ -124,6 +132,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if PASSWORDS.contains(txn, name)? {
                 PASSWORDS.delete(txn, name);
             }
+            lineage::forget(txn, name)?;
         }
         Event::PasswordSet { name, password } => PASSWORDS.put(txn, name, password),
         Event::TokenRolesSet { name, roles } => {
@@ -139,6 +148,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 used_by: None,
             };
             INVITATIONS.put(txn, &hash.to_vec(), &invitation);
+            if let Some(issuer) = Issuer::of(txn, ctx)? {
+                ISSUERS.put(txn, &hash.to_vec(), &issuer);
+            }
         }
         Event::InvitationUsed { hash, by } => {
             let hash = hash.to_vec();
@@ -148,7 +160,20 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             };
             INVITATIONS.put(txn, &hash, &invitation);
         }
-        Event::InvitationEnded { hash } => INVITATIONS.delete(txn, &hash.to_vec()),
+        Event::InvitationEnded { hash } => {
+            let hash = hash.to_vec();
+            INVITATIONS.delete(txn, &hash);
+            if ISSUERS.contains(txn, &hash)? {
+                ISSUERS.delete(txn, &hash);
+            }
+        }
+        Event::KeysRenewed => {
+            let renewal = KeyRenewal {
+                revision: ctx.revision,
+                at: ctx.now,
+            };
+            KEY_RENEWAL.put(txn, &(), &renewal);
+        }
         Event::TokensUsed { names } => {
             for name in names {
                 TOKEN_USES.put(txn, name, &hour_of(ctx.now));

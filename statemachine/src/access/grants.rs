@@ -228,7 +228,7 @@ impl Grants {
     }
 
     /// Whether these grants allow all that the `admin` role allows.
-    fn is_admin(&self) -> bool {
+    pub(super) fn is_admin(&self) -> bool {
         let has_all = |verb| {
             Kind::ALL
                 .iter()

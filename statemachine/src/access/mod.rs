@@ -7,7 +7,8 @@
 //!
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
-//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `identities` and `invitations`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
+//! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `token lineage`,
+//! `token children`, `identities`, `invitations`, `invitation issuers` and `key renewal`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
 mod authorize;
@@ -15,6 +16,9 @@ mod check;
 mod command;
 mod event;
 mod grants;
+mod invitations;
+mod issuers;
+mod lineage;
 mod pushes;
 mod query;
 mod rules;
@@ -32,6 +36,9 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use grants::Needs;
 pub use grants::{Grants, Objects};
+pub use invitations::{OpenInvitation, open_invitations};
+pub use issuers::{Issuer, KeyRenewal, last_key_renewal};
+pub use lineage::{Lineage, descendants, lineage};
 pub(crate) use query::grants_of_actor;
 pub use query::{
     grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, role_exists, roles,

@@ -13,6 +13,8 @@ pub const USES_FEATURE_LEVEL: u32 = 6;
 pub const SSO_FEATURE_LEVEL: u32 = 11;
 /// The feature level from which tokens can have passwords and change their roles.
 pub const USERS_FEATURE_LEVEL: u32 = 11;
+/// The feature level from which tokens and invitations record their creators, and key renewals are recorded.
+pub const LINEAGE_FEATURE_LEVEL: u32 = 12;
 /// The most single sign-on sessions of one person.
 pub const SESSIONS_MAX: usize = 20;
 /// The longest name of a session. It must fit into an actor.
@@ -118,4 +120,8 @@ pub(crate) const TABLES: Tables = &[
     &TOKEN_USES,
     &IDENTITIES,
     &PASSWORDS,
+    &super::lineage::LINEAGE,
+    &super::lineage::CHILDREN,
+    &super::issuers::KEY_RENEWAL,
+    &super::invitations::ISSUERS,
 ];

@@ -3,7 +3,7 @@
 use super::command::{Refusal, check_roles};
 use super::query::{grants_of_actor, token};
 use super::types::*;
-use super::{Event, Kind, Objects, Verb, identity};
+use super::{Event, Kind, Objects, Verb, identity, lineage};
 use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
 
 pub fn password(view: &dyn View, token: &str) -> Result<Option<Password>, Fault> {
@@ -19,7 +19,7 @@ fn user(view: &dyn View, name: &str) -> Result<Token, Stop<Refusal>> {
     }
 }
 
-/// Setting another token's password gives access to that token, so the caller needs all of its permissions.
+/// Setting another token's password gives access to that token, so the caller needs all of its permissions, for as long.
 pub(super) fn set_password(
     view: &dyn View,
     ctx: &Context,
@@ -33,7 +33,9 @@ pub(super) fn set_password(
             grants.refusal(caller, format!("write token/{name}")),
         ));
     }
-    check_roles(view, ctx, &user(view, name)?.roles)?;
+    let user = user(view, name)?;
+    check_roles(view, ctx, &user.roles)?;
+    lineage::check_lifetime(view, ctx, user.expires)?;
     Ok(Accepted::event(Event::PasswordSet {
         name: name.to_owned(),
         password: password.clone(),

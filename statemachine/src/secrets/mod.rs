@@ -16,6 +16,7 @@ mod check;
 mod command;
 mod event;
 mod query;
+pub mod seeds;
 mod types;
 
 pub(crate) use check::check;

@@ -63,6 +63,9 @@ pub(crate) fn is_kept(view: &dyn View, name: &str) -> Result<bool, Fault> {
 
 /// Whether servers derive keys from a secret, which no program is given then.
 pub(super) fn is_seed(view: &dyn View, name: &str) -> Result<bool, Fault> {
+    if super::seeds::is_later_generation(view, name)? {
+        return Ok(true);
+    }
     if name == registry::TANG_SEED {
         return Ok(system::gate(view)?.feature_level >= networks::FEATURE_LEVEL);
     }

@@ -1,14 +1,14 @@
 //! Tokens, roles and invitations, for clients.
 
 use crate::endpoints::{
-    ACCESS_GET, ACCESS_REQUIRE, CLUSTER_INVITE, CLUSTER_JOIN, CLUSTER_RENEW_KEYS, ROLE_DELETE, ROLE_GET,
-    ROLE_LIST, ROLE_SET, SESSION_OPEN, TICKET_ISSUE, TICKET_REDEEM, TOKEN_CREATE, TOKEN_GET, TOKEN_LIST,
-    TOKEN_REVOKE, WHOAMI,
+    ACCESS_GET, ACCESS_REQUIRE, CLUSTER_INVITE, CLUSTER_JOIN, CLUSTER_RENEW_KEYS, INVITATION_LIST,
+    INVITATION_REVOKE, ROLE_DELETE, ROLE_GET, ROLE_LIST, ROLE_SET, SESSION_OPEN, TICKET_ISSUE, TICKET_REDEEM,
+    TOKEN_CREATE, TOKEN_DEPENDENTS, TOKEN_GET, TOKEN_LIST, TOKEN_REVOKE, WHOAMI,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::access::{
-    CreateToken, Invite, Invited, Join, Joined, Policy, RenewKeys, RenewedKeys, Role, Rules, Session, Ticket,
-    Token, WhoAmI,
+    CreateToken, Dependents, Invitations, Invite, Invited, Join, Joined, Policy, RenewKeys, RenewedKeys,
+    Role, Rules, Session, Ticket, Token, WhoAmI,
 };
 
 /// Access.
@@ -36,6 +36,30 @@ impl Client {
     /// Revokes a token.
     pub async fn token_revoke(&self, name: &str) -> Done {
         self.call(TOKEN_REVOKE.with(&[&name])?).await
+    }
+
+    /// Lists the tokens and invitations that a token has issued.
+    pub async fn token_dependents(&self, name: &str) -> Answer<Dependents> {
+        self.read(TOKEN_DEPENDENTS.with(&[&name])?).await
+    }
+
+    /// Revokes a token, and its descendants if asked to. Returns its descendants and the invitations that have ended.
+    pub async fn token_revoke_with(&self, name: &str, descendants: bool) -> Answer<Dependents> {
+        let mut call = TOKEN_REVOKE.with(&[&name])?;
+        if descendants {
+            call = call.query("descendants", "true");
+        }
+        self.call(call).await
+    }
+
+    /// Lists the open invitations of servers and agents.
+    pub async fn invitation_list(&self) -> Answer<Invitations> {
+        self.read_present(INVITATION_LIST.call()).await
+    }
+
+    /// Revokes an invitation of a server or an agent.
+    pub async fn invitation_revoke(&self, id: &str) -> Done {
+        self.call(INVITATION_REVOKE.with(&[&id])?).await
     }
 
     /// Lists roles.

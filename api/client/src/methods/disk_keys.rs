@@ -1,6 +1,6 @@
 //! Disk keys, for clients.
 
-use crate::endpoints::{LAGGING_SERVERS, MACHINE_LOCK, MACHINE_TANG, MACHINE_UNLOCK};
+use crate::endpoints::{DISK_KEYS_ROTATE, LAGGING_SERVERS, MACHINE_LOCK, MACHINE_TANG, MACHINE_UNLOCK};
 use crate::transport::{Answer, Client, Done};
 use crate::wire::disk_keys::{Lagging, Tang};
 use crate::wire::latest::machines::Reason;
@@ -10,6 +10,11 @@ impl Client {
     /// Reads a machine's Tang URLs and thumbprint.
     pub async fn machine_tang(&self, serial: &str) -> Answer<Tang> {
         self.read(MACHINE_TANG.with(&[&serial])?).await
+    }
+
+    /// Gives all machines new Tang keys. The earlier keys still unlock the disks that are bound to them.
+    pub async fn disk_keys_rotate(&self) -> Done {
+        self.call(DISK_KEYS_ROTATE.call().one_at_a_time()).await
     }
 
     /// Withholds a machine's disk keys.

@@ -91,6 +91,65 @@ pub struct Token {
     /// When the token was last used, rounded down to the hour. Omitted if the token has never been used.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<Time>,
+    /// The name of the token that created this one, which may have been revoked since. Omitted if no token was involved.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
+}
+
+/// The credentials that a token has issued.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = TokenDependents)]
+pub struct Dependents {
+    /// The tokens that it created, directly or through other tokens.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub descendants: Vec<String>,
+    /// The open invitations that it created. If its descendants are revoked too, also theirs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub invitations: Vec<Invitation>,
+}
+
+/// What an invitation admits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum InvitationKind {
+    /// A server, which receives the cluster's keys.
+    Server,
+    /// An agent. Its invitation is also called a join token.
+    Agent,
+}
+
+/// An invitation that has not ended, without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = OpenInvitation)]
+pub struct Invitation {
+    /// The first 12 hexadecimal digits of the hash of its secret.
+    pub id: String,
+    /// What the invitation admits.
+    pub kind: InvitationKind,
+    /// When the invitation expires, or when its creator's token does, if that is earlier.
+    pub expires: Time,
+    /// The token that created it. Omitted if no token was involved, or if it predates version 0.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub created_by: Option<String>,
+    /// Whether a server has used it. Only that server can use it again, to retry.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub used: bool,
+    /// The name that the agent gets.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The serial number of the machine that the agent runs on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<String>,
+    /// The ID of the agent that the new one replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replaces: Option<u64>,
+}
+
+/// The open invitations of servers and agents.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct Invitations {
+    /// The invitations, in the order in which they expire.
+    pub items: Vec<Invitation>,
 }
 
 /// The caller's identity and permissions.
@@ -140,6 +199,9 @@ pub struct RenewedKeys {
     pub authority_pem: String,
     /// The key that decrypts the secrets in backups.
     pub recovery_key: String,
+    /// What the renewal has left for an operator to do, such as agents that were offline and derived keys to replace.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A request to join the cluster with an invitation secret.
@@ -202,8 +264,10 @@ pub enum Event {
     InvitationUsed {
         by: Uuid,
     },
-    /// An invitation expired.
+    /// An invitation was revoked, or was removed after it had ended.
     InvitationEnded {},
+    /// The cluster's keys were renewed, which ended all invitations.
+    KeysRenewed {},
     /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: Vec<String>,

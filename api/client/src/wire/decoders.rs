@@ -83,6 +83,8 @@ stamped_decoders! {
     Page<zones::Records>,
     Page<zones::Zone>,
     Results,
+    access::Dependents,
+    access::Invitations,
     access::Invited,
     access::Joined,
     access::Policy,

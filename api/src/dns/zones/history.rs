@@ -5,8 +5,9 @@ use crate::secrets::routes::with_vault;
 use crate::server::app::App;
 use crate::server::problem::Problem;
 use crate::wire::manifest::Difference;
-use onward_access::DnsSeed;
-use onward_statemachine::dns::zones::{self, Command, Denial, Name, SEED, Signing, SigningKey, Stage};
+use onward_access::{DnsSeed, VaultError};
+use onward_statemachine::dns::zones::{self, Command, Denial, Name, Signing, SigningKey, Stage};
+use onward_statemachine::secrets::seeds;
 use onward_statemachine::{Fault, View};
 use serde_json::Value;
 use std::collections::HashSet;
@@ -83,7 +84,7 @@ impl Earlier {
     }
 
     /// Restores signing only where that cannot invalidate the DS record that the parent zone may have now.
-    pub(crate) fn resigning(&self, view: &dyn View, seed: Option<&DnsSeed>) -> Result<Resigning, Fault> {
+    pub(crate) fn resigning(&self, view: &dyn View, seeds: &[Option<DnsSeed>]) -> Result<Resigning, Fault> {
         let zone = &self.zone;
         let stays = |why: &str| Ok(Resigning::Stays(format!("zone/{zone} {why}")));
         let present = zones::get(view, zone)?.and_then(|found| found.signing);
@@ -113,7 +114,7 @@ impl Earlier {
                     "keeps its current DNSSEC keys, because DS records in the parent zone may refer to them",
                 );
             }
-            (Some(earlier), None) if earlier.keys.iter().all(|key| can_derive(seed, zone, key)) => {
+            (Some(earlier), None) if earlier.keys.iter().all(|key| can_derive(seeds, zone, key)) => {
                 (earlier.denial, &earlier.keys)
             }
             (Some(_), None) => {
@@ -148,7 +149,8 @@ fn tags(signing: &Signing) -> Vec<u16> {
     signing.keys.iter().map(SigningKey::tag).collect()
 }
 
-fn can_derive(seed: Option<&DnsSeed>, zone: &Name, key: &SigningKey) -> bool {
+fn can_derive(seeds: &[Option<DnsSeed>], zone: &Name, key: &SigningKey) -> bool {
+    let seed = seeds.get(key.generation() as usize).and_then(Option::as_ref);
     let derived = seed.and_then(|seed| seed.zone_key(&zone.to_string(), key.algorithm, key.number));
     derived.is_some_and(|derived| derived.public() == key.public)
 }
@@ -162,13 +164,18 @@ fn describe(denial: Denial, keys: &[SigningKey]) -> Value {
     format!("DNSSEC with key {} and {denial}", tags.join(", ")).into()
 }
 
-/// The seed of the zones' private keys, if one of the zones was signed and the cluster still has the seed.
-pub(crate) async fn seed_for(app: &App, zones: &[Earlier]) -> Result<Option<DnsSeed>, Problem> {
+/// The generations of the seed of the zones' private keys, if one of the zones was signed. A lost one is `None`.
+pub(crate) async fn seeds_for(app: &App, zones: &[Earlier]) -> Result<Vec<Option<DnsSeed>>, Problem> {
     if app.dependencies.keys.is_none() || zones.iter().all(|zone| zone.signing.is_none()) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
-    let secret = with_vault(app, |vault, view| {
-        vault.kept(view, SEED, zones::is_seed_used(view)?)
-    });
-    Ok(secret.await?.map(DnsSeed::new))
+    with_vault(app, |vault, view| {
+        let is_used = zones::is_seed_used(view)?;
+        let open = |generation| match vault.kept(view, &seeds::DNS.secret(generation), is_used) {
+            Err(VaultError::Lost(_)) => Ok(None),
+            secret => Ok(secret?.map(DnsSeed::new)),
+        };
+        (0..=seeds::DNS.newest(view)?).map(open).collect()
+    })
+    .await
 }

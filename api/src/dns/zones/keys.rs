@@ -18,9 +18,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use onward_access::{DnsSeed, tsig_secret};
 use onward_api_client::spelling;
-use onward_statemachine::dns::zones::{
-    self, Command, Denial, Hmac, Name, SEED, Signing, SigningKey, Stage, Zone,
-};
+use onward_statemachine::dns::zones::{self, Command, Denial, Hmac, Name, Signing, SigningKey, Stage, Zone};
+use onward_statemachine::secrets::seeds;
 use onward_statemachine::{Command as AnyCommand, Revision};
 
 const KEYS: Cursors = Cursors("dns keys");
@@ -79,24 +78,26 @@ endpoints! {
         All(Write, Zone), answer<KeySecret>;
 }
 
-/// The seed from which private keys are derived; it is created with the cluster's first key.
-async fn seed(app: &App) -> Result<DnsSeed, Problem> {
+/// The seed for a new key, with its generation. It is created if necessary.
+async fn seed(app: &App) -> Result<(u32, DnsSeed), Problem> {
+    let generation = with_vault(app, |_, view| Ok(seeds::DNS.for_new_keys(view)?)).await?;
+    let name = seeds::DNS.secret(generation);
     let read = || {
         with_vault(app, |vault, view| {
-            let is_used = zones::is_seed_used(view)?;
-            vault.kept(view, SEED, is_used)
+            let is_used = generation == 0 && zones::is_seed_used(view)?;
+            vault.kept(view, &name, is_used)
         })
     };
     if let Some(secret) = read().await? {
-        return Ok(DnsSeed::new(secret));
+        return Ok((generation, DnsSeed::new(secret)));
     }
     // A concurrent request may be quicker; its seed then wins.
-    let made = keep(app, SEED, DnsSeed::random()).await;
+    let made = keep(app, &name, DnsSeed::random()).await;
     match (read().await?, made) {
-        (Some(secret), _) => Ok(DnsSeed::new(secret)),
+        (Some(secret), _) => Ok((generation, DnsSeed::new(secret))),
         (None, Err(problem)) => Err(problem),
         (None, Ok(())) => Err(SECRET_UNREADABLE.because(format!(
-            "secret `{SEED}`, from which DNSSEC keys are derived, was deleted during the request"
+            "secret `{name}`, from which DNSSEC keys are derived, was deleted during the request"
         ))),
     }
 }
@@ -108,13 +109,13 @@ async fn zone_of(app: &App, zone: &Name) -> Result<Zone, Problem> {
 
 /// A new key whose tag is unique in the zone.
 fn new_key(
-    seed: &DnsSeed,
+    (generation, seed): &(u32, DnsSeed),
     zone: &Name,
     before: &[SigningKey],
     algorithm: u8,
     stage: Stage,
 ) -> Option<SigningKey> {
-    let number = before.iter().map(|key| key.number).max().unwrap_or_default() + 1;
+    let number = SigningKey::next_number(*generation, before);
     let made = seed.zone_key(&zone.to_string(), algorithm, number)?;
     Some(SigningKey {
         algorithm,
@@ -350,7 +351,12 @@ async fn key_secret(app: App, Path(key): Path<String>) -> Answer {
                 ))
             })?
         }
-        None => seed(&app).await?.shared(&name.to_string(), row.created.0, length),
+        None => {
+            let seed = with_vault(&app, |vault, view| {
+                vault.open(view, &seeds::DNS.secret(row.generation(view)?))
+            });
+            DnsSeed::new(seed.await?).shared(&name.to_string(), row.created.0, length)
+        }
     };
     found
         .map(|row| KeySecret {

@@ -1,6 +1,7 @@
 //! The commands of `onward node` that apply only to agents.
 
 use super::resolve;
+use crate::access::invitation::warn_if_shortened;
 use crate::shell::{Failure, LabelChange, Result, Session, changes_of, duration, label_change};
 use clap::{ArgGroup, Args};
 use onward_api_client::client::{hash_digits, new_secret};
@@ -126,6 +127,7 @@ pub(super) async fn invite(session: &mut Session<'_>, arguments: Invite) -> Resu
         revision: invited.revision,
     };
     if !session.output.structured() {
+        warn_if_shortened(session, arguments.expires).await;
         session
             .output
             .message("run this command on the new machine (the token works only once):");

@@ -33,6 +33,7 @@ export const access = {
       Token: (one) => link("token", one.name),
       Roles: (one) => one.roles.join(", "),
       "Expires?": (one) => (one.expired ? state("expired", "bad") : (when(one.expires) ?? "never")),
+      "Created by?": (one) => one.created_by,
       "Last used?": { show: (one) => one.last_used && hourOf(one.last_used), by: (one) => one.last_used },
       actions:
         may("token") &&
@@ -42,7 +43,7 @@ export const access = {
             "Revoke",
             "token",
             one,
-            `${one.name === session.who.token.name ? "You are signed in with this token. " : ""}All requests, streams and sessions that use this token end immediately.`,
+            `${one.name === session.who.token.name ? "You are signed in with this token. " : ""}All requests, streams, sessions and invitations of this token end immediately.${createdBy(tokens, one)}`,
           )),
     };
     const roleCells = {
@@ -76,6 +77,12 @@ export const access = {
 
   fixes: { new_token: ({ roles }) => roles && createToken(roles) },
 };
+
+/** Names the tokens that a token has created, which outlast its revocation. */
+function createdBy(tokens, creator) {
+  const names = tokens.filter((one) => one.created_by === creator.name && one.created > creator.created).map((one) => one.name);
+  return names.length > 0 ? ` The tokens that it created stay valid: ${shortened(names.join(", "), 400)}.` : "";
+}
 
 /** A line for each set of verbs. */
 function rules(all) {

@@ -116,6 +116,7 @@ const SENTENCES = {
   "settings.reported": (e) => `node ${e.node} reported its settings`,
   "access.token_created": (e) => `created with roles: ${e.roles.join(", ")}`,
   "access.token_revoked": () => "revoked",
+  "access.keys_renewed": () => "the cluster's keys were rotated, which ended all invitations",
   "access.assigned": (e) => `${e.object} assigned to team ${e.team}`,
   "access.shared": (e) => `${e.shared ? "shared" : "no longer shared"} with team ${e.team}`,
   "access.team_set": () => "saved",

@@ -2,8 +2,8 @@ use super::types::*;
 use super::{Event, kubernetes, query};
 use crate::access::{Hash, Kind, Needs, Objects, Verb};
 use crate::core::{
-    Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Range, Stop, View,
-    check_label_key, check_label_value, check_length,
+    Accepted, Context, Decision, DiskEffect, NameError, NodeId, Properties, Stop, View, check_label_key,
+    check_label_value, check_length,
 };
 use crate::deployments::nodes::{self, LABELS_MAX};
 use crate::machines::registry::{self, Machine, Serial, State};
@@ -102,7 +102,9 @@ pub enum Refusal {
     Name(#[from] NameError),
     #[error("the lifetime of a join token must be between 1 ms and 7 days (got {valid_ms} ms)")]
     Lifetime { valid_ms: u64 },
-    #[error("the join token is unknown, already used or expired; create a new one with `onward node invite`")]
+    #[error(
+        "the join token is unknown, already used, expired or revoked; create a new one with `onward node invite`"
+    )]
     TokenInvalid,
     #[error("too many {what} (maximum {max})")]
     TooMany { what: String, max: usize },
@@ -277,13 +279,12 @@ fn invite(
     }
     let mut events = Vec::new();
     let mut unused = 0;
-    for (hash, row) in TOKENS.list(view, &Range::all(), usize::MAX)? {
+    for (token, row) in query::tokens(view)? {
         let is_superseded = invitation.machine.is_some() && row.invitation.machine == invitation.machine;
-        if row.expires > ctx.now && !is_superseded {
+        if !is_superseded && query::if_open(view, ctx.now, token, row)?.is_some() {
             unused += 1;
             continue;
         }
-        let token = Hash::try_from(hash).map_err(|_| Fault::corrupt("a join token has an invalid hash"))?;
         events.push(Event::TokenEnded { token });
     }
     at_most("unused join tokens", unused + 1, TOKENS_MAX)?;
@@ -307,8 +308,11 @@ fn join(
     if agents.values().any(|agent| agent.key == key) {
         return Ok(Accepted::unchanged());
     }
-    let row = TOKENS.get(view, &token.to_vec())?;
-    let Some(Token { invitation, .. }) = row.filter(|row| row.expires > ctx.now) else {
+    let open = match TOKENS.get(view, &token.to_vec())? {
+        Some(row) => query::if_open(view, ctx.now, token, row)?,
+        None => None,
+    };
+    let Some(invitation) = open.map(|open| open.invitation) else {
         return refuse(Refusal::TokenInvalid);
     };
     let replaced = match (&invitation.machine, invitation.replaces) {

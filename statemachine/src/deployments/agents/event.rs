@@ -1,6 +1,6 @@
 use super::kubernetes::{CLUSTERS, KubernetesCluster};
 use super::types::*;
-use crate::access::Hash;
+use crate::access::{Hash, Issuer};
 use crate::core::{Context, Fault, Millis, NodeId, Txn};
 use crate::machines::registry::Serial;
 use serde::{Deserialize, Serialize};
@@ -71,10 +71,17 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 expires: *expires,
             };
             TOKENS.put(txn, &token.to_vec(), &row);
+            if let Some(issuer) = Issuer::of(txn, ctx)? {
+                ISSUERS.put(txn, &token.to_vec(), &issuer);
+            }
             return Ok(());
         }
         Event::TokenEnded { token } => {
-            TOKENS.delete(txn, &token.to_vec());
+            let token = token.to_vec();
+            TOKENS.delete(txn, &token);
+            if ISSUERS.contains(txn, &token)? {
+                ISSUERS.delete(txn, &token);
+            }
             return Ok(());
         }
         Event::Joined {

@@ -6,7 +6,7 @@
 //! Heartbeats are not logged. The leader records only that an agent was lost or has returned. Labels, offers and drains are
 //! in [`nodes`](super::nodes), as for servers.
 //!
-//! Owns the `agents`, `last agent`, `join tokens` and `kubernetes clusters` tables.
+//! Owns the `agents`, `last agent`, `join tokens`, `join token issuers` and `kubernetes clusters` tables.
 //! Limits: [`AGENTS_MAX`], [`TOKENS_MAX`], [`TOKEN_MS_MAX`].
 
 mod check;
@@ -20,6 +20,6 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide, removal, removal_steps};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use query::{get, inheritance, is_gone, list, of_machine, spares_servers, with_key};
+pub use query::{get, inheritance, is_gone, list, of_machine, open_invitations, spares_servers, with_key};
 pub(crate) use types::TABLES;
 pub use types::*;

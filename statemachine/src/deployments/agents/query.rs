@@ -1,6 +1,6 @@
 use super::types::*;
-use crate::access::Hash;
-use crate::core::{Fault, NodeId, Range, View};
+use crate::access::{Hash, Kind, OpenInvitation};
+use crate::core::{Fault, Millis, NodeId, Range, View};
 use crate::deployments::{nodes, pools};
 use crate::machines::registry::{self, Machine, Selector, Serial};
 use std::collections::BTreeMap;
@@ -50,4 +50,40 @@ pub fn spares_servers(view: &dyn View) -> Result<bool, Fault> {
     let values = crate::settings::values_in_force(view, "apps.run_on_servers")?;
     Ok(values.iter().any(|json| json == "false")
         && (!list(view)?.is_empty() || pools::may_supply(view, &Selector::default())?))
+}
+
+/// The invitation behind a join token, if the token works at `now`.
+pub(super) fn if_open(
+    view: &dyn View,
+    now: Millis,
+    hash: Hash,
+    row: Token,
+) -> Result<Option<OpenInvitation<Invitation>>, Fault> {
+    let issuer = ISSUERS.get(view, &hash.to_vec())?.unwrap_or_default();
+    let expires = issuer.valid_until(view, now, Kind::Cluster, row.expires)?;
+    Ok(expires.map(|expires| OpenInvitation {
+        hash,
+        issuer,
+        expires,
+        invitation: row.invitation,
+    }))
+}
+
+/// All stored join tokens, including those that have ended.
+pub(super) fn tokens(view: &dyn View) -> Result<Vec<(Hash, Token)>, Fault> {
+    let rows = TOKENS.list(view, &Range::all(), usize::MAX)?;
+    let with_hash = |(hash, row): (Vec<u8>, Token)| {
+        let hash = Hash::try_from(hash).map_err(|_| Fault::corrupt("a join token has an invalid hash"))?;
+        Ok((hash, row))
+    };
+    rows.into_iter().map(with_hash).collect()
+}
+
+/// The join tokens that work at `now`.
+pub fn open_invitations(view: &dyn View, now: Millis) -> Result<Vec<OpenInvitation<Invitation>>, Fault> {
+    let mut open = Vec::new();
+    for (hash, row) in tokens(view)? {
+        open.extend(if_open(view, now, hash, row)?);
+    }
+    Ok(open)
 }

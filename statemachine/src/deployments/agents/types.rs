@@ -1,4 +1,4 @@
-use crate::access::Hash;
+use crate::access::{Hash, Issuer};
 use crate::core::{Millis, NodeId, Revision, Table, Tables};
 use crate::keys;
 use crate::machines::registry::Serial;
@@ -83,4 +83,5 @@ pub(super) struct Token {
 pub(super) const AGENTS: Table<u64, Agent> = Table::new(keys::AGENTS, "agents");
 pub(super) const LAST: Table<(), u64> = Table::new(keys::LAST_AGENT, "last agent");
 pub(super) const TOKENS: Table<Vec<u8>, Token> = Table::new(keys::JOIN_TOKENS, "join tokens");
-pub(crate) const TABLES: Tables = &[&AGENTS, &LAST, &TOKENS, &super::kubernetes::CLUSTERS];
+pub(super) const ISSUERS: Table<Vec<u8>, Issuer> = Table::new(keys::JOIN_TOKEN_ISSUERS, "join token issuers");
+pub(crate) const TABLES: Tables = &[&AGENTS, &LAST, &TOKENS, &ISSUERS, &super::kubernetes::CLUSTERS];

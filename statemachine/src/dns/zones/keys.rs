@@ -2,7 +2,8 @@
 
 use super::types::*;
 use super::{Event, Name, Refusal, refuse};
-use crate::core::{Accepted, Context, Decision, Revision, View};
+use crate::core::{Accepted, Context, Decision, Fault, Revision, View};
+use crate::secrets::seeds;
 use serde::{Deserialize, Serialize};
 
 /// The most zones that a key is for.
@@ -45,6 +46,11 @@ pub struct Key {
 }
 
 impl Key {
+    /// The generation of the seed from which the key derives, unless it has a `secret`.
+    pub fn generation(&self, view: &dyn View) -> Result<u32, Fault> {
+        seeds::DNS.newest_at(view, self.created)
+    }
+
     /// Whether the key may transfer a zone.
     pub fn may_transfer(&self, zone: &Name) -> bool {
         self.grants
