@@ -492,7 +492,8 @@ fn text(done: &Done, next: &Next) -> String {
         "Tokens are still valid, but the CA is new. Sign in again"
     };
     text.push_str(&format!(
-        "\n{clients}:\n  onward login URL --ca-fingerprint {authority}\n\nTo add a server, create an \
+        "\n{clients}:\n  onward login URL --ca-fingerprint {authority}\n\nTokens that were revoked after the \
+         backup are valid again. Check `onward token list`, and revoke them again.\n\nTo add a server, create an \
          invitation and run the printed command on the new server:\n  onward --server \
          unix:{dir}/onward.sock cluster invite\n"
     ));

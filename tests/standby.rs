@@ -151,6 +151,32 @@ fn observer(cluster: &Cluster, name: u64) -> Node {
 }
 
 #[test]
+fn a_planned_switch_takes_app_data_along() {
+    use crate::running::{RUN, Source, ask, ask_through, declare, home, json, told};
+    let cluster = Cluster::start_with_keys(1);
+    declare(&cluster, "web", &[RUN, "backup: {failover: true}"]);
+    Source::new().deploy(&cluster, "web");
+    ask(&cluster, "web/keep/monday");
+    home(&cluster, "web");
+    told(&cluster, "app backup web");
+    ask(&cluster, "web/keep/tuesday");
+    let standby = observer(&cluster, 2);
+    let _process = cluster.spawn(&standby, &["--join", &cluster.nodes[0].peer, "--observer"]);
+    eventually("the observer can run apps", || {
+        json(&cluster, "node list")["nodes"][1]["offer"].is_object()
+    });
+
+    told(
+        &cluster,
+        &format!("standby activate --yes --server {}", standby.http),
+    );
+    cluster.kill(1);
+    eventually("the new site has the last write", || {
+        ask_through(&cluster, &standby, "web/kept") == "tuesday"
+    });
+}
+
+#[test]
 fn the_console_shows_the_observers() {
     let cluster = Cluster::start_with_keys(1);
     let join = ["--join", &cluster.nodes[0].peer, "--observer"];

@@ -170,8 +170,8 @@ impl Site {
 
 /// That release leaves silences and other tables out of the state hash, and feature level 12 adds them.
 #[test]
-fn from_46b0d237_without_a_false_divergence() {
-    let dir = tempfile::tempdir().expect("a directory");
+fn from_46b0d237_with_app_data_and_without_a_false_divergence() {
+    let dir = crate::support::secure::open_folder();
     let (site, mut servers) = Site::start("46b0d237", dir.path());
     site.wait_for_the_highest_level();
     let silence = |node: usize| {
@@ -184,6 +184,16 @@ fn from_46b0d237_without_a_false_divergence() {
         }
     };
     silence(1);
+    // An app with data, a backup, and the directory that a restore has set aside.
+    let run = r#"echo >>"$DATA_DIR/starts"; exec python3 -m http.server --bind "$HOST" "$PORT""#;
+    let source = crate::running::Source::new();
+    said(&site.client(&["app", "set", "notes", "--archive", "notes.tar.gz", "--run", run]));
+    said(&site.client(&["deploy", "notes", "--from", source.path()]));
+    let in_app = |script| said(&site.client(&["exec", "notes", "--", "sh", "-c", script]));
+    in_app("echo monday >$DATA_DIR/rows");
+    said(&site.client(&words("app backup notes")));
+    said(&site.client(&words("app restore notes --yes")));
+    in_app("echo tuesday >$DATA_DIR/rows");
     let backup = site.machines[0].path("old.backup");
     said(&site.machines[0].cli(&["cluster", "backup", &backup]));
     site.while_writing(|| {
@@ -193,6 +203,18 @@ fn from_46b0d237_without_a_false_divergence() {
         }
         site.wait_for_the_highest_level();
         silence(1);
+    });
+    eventually("both directories are adopted", || {
+        let listed = said(&site.client(&words("app data list notes")));
+        listed.contains(" current ") && listed.contains("notes.before-")
+    });
+    said(&site.client(&words("app restore notes --yes")));
+    assert_eq!(in_app("cat $DATA_DIR/rows").trim(), "monday");
+    said(&site.client(&words("app restore notes --undo --yes")));
+    assert_eq!(in_app("cat $DATA_DIR/rows").trim(), "tuesday");
+    said(&site.client(&words("app delete notes --yes")));
+    eventually("the app has stopped", || {
+        !site.client(&words("app get notes")).status.success()
     });
     said(&onward(&["verify", &backup]).output().expect("it runs"));
     for (machine, server) in site.machines.iter().zip(&mut servers) {

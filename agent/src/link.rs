@@ -6,6 +6,7 @@ use onward_node::{BoxFuture, Unsealed};
 use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::NodeRecord;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeMap;
@@ -66,5 +67,16 @@ impl Link for Connection {
 
     fn backup_quota(&self, app: Name, app_quota: Option<u64>) -> Call<'_, BackupQuota> {
         Box::pin(self.read(Request::BackupQuota { app, app_quota }))
+    }
+
+    fn data_records(
+        &self,
+        apps: Option<Vec<Name>>,
+        is_linearizable: bool,
+    ) -> Call<'_, BTreeMap<Name, NodeRecord>> {
+        Box::pin(self.read(Request::DataRecords {
+            apps,
+            is_linearizable,
+        }))
     }
 }

@@ -120,6 +120,8 @@ pub(crate) fn routes() -> Routes {
         deployments::backups::routes,
         deployments::commands::routes,
         deployments::data::routes,
+        deployments::data::copies::routes,
+        deployments::data::stranded::routes,
         deployments::deploys::routes,
         deployments::env_file::routes,
         deployments::figures::routes,

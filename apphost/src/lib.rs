@@ -152,6 +152,7 @@ impl AppHost {
                 kubernetes: None,
             },
         ));
+        let data_usage = onward_runner::DataUsage::new(Arc::clone(&dependencies.peers), node, store.clone());
         Ok(AppHost {
             remote: RemoteRunners {
                 exchange: runner.exchange(),
@@ -166,6 +167,7 @@ impl AppHost {
                 runner: Arc::clone(&runner),
                 ingress: ingress.clone(),
                 proxy,
+                data_usage,
                 ingress_address: Live::default(),
                 published: Live::default(),
                 port_errors: Live::default(),

@@ -3,22 +3,26 @@
 use onward_node::{
     Address, AppFigures, Apps, BoxFuture, CallError, CommandEvent, Input, Live, RunningCommand, Stream,
 };
-use onward_runner::Runner;
+use onward_runner::{DataUsage, Runner};
 use onward_runner_host::pipe::{Ends, pipe};
 use onward_servers_ingress::Ingress;
 use onward_servers_ingress::reach::Reach;
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::Usage;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use uuid::Uuid;
 
 const PIECE_BYTES: usize = 64 << 10;
 
 pub(crate) struct LocalApps {
     pub(crate) runner: Arc<Runner>,
     pub(crate) ingress: Ingress,
+    pub(crate) data_usage: DataUsage,
     /// The connections of `onward proxy`.
     pub(crate) proxy: Reach,
     pub(crate) ingress_address: Live<Option<Address>>,
@@ -58,6 +62,10 @@ impl Apps for LocalApps {
             let busy = busy.map_err(|error| CallError::Transient(format!("app `{app}`: {error}")))?;
             Ok(Box::new(busy) as Box<dyn Send + Sync>)
         })
+    }
+
+    fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>> {
+        Box::pin(self.data_usage.of(node, app))
     }
 
     fn port_errors(&self, app: &Name) -> Vec<String> {

@@ -1,10 +1,13 @@
 //! What a node knows of apps beyond the log: their traffic, what they use, and where they are reached.
 
 use crate::{BoxFuture, CallError, RunningCommand, Times};
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::Usage;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use uuid::Uuid;
 
 /// An app on one node. What is counted is counted since the node started.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,6 +48,8 @@ pub trait Apps: Send + Sync + 'static {
     /// Wakes an app if it sleeps, and keeps it awake until the result is dropped.
     fn keep_awake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<Box<dyn Send + Sync>, CallError>>;
 
+    /// The sizes of an app's data directories on any node, by their IDs. Empty if the node does not respond.
+    fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
     /// Why published ports of an app do not listen on this node.
     fn port_errors(&self, app: &Name) -> Vec<String>;
     /// Where the ingress listens, and the domain below which every app has a name.

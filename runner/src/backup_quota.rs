@@ -24,7 +24,7 @@ impl BackupQuota {
         {
             return Err(format!(
                 "app backup quota of {} exceeded: existing backups use {} and the new backup needs at \
-                 least {}; lower `backup.keep` or raise `apps.backup_quota_mib`",
+                 least {}; lower `backup.keep`, delete backups with `onward app delete-backup`, or raise `apps.backup_quota_mib`",
                 mib(quota),
                 mib(self.retained_bytes),
                 mib(bytes)

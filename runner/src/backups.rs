@@ -8,6 +8,7 @@ use crate::scratch::Scratch;
 use crate::{AssignedApp, DataTask, Link, Receipt, Report, Settings};
 use onward_node::{CallError, Files, Live};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
+use onward_runner_host::data::Content;
 use onward_runner_host::limits::check_depth;
 use onward_runner_host::logs::quoted;
 use onward_runner_host::snapshot;
@@ -156,9 +157,7 @@ impl Backups {
         requested: Revision,
     ) -> Result<Report, String> {
         self.data.check_is_local()?;
-        if let Some(reason) = self.data.missing(app) {
-            return Err(reason);
-        }
+        self.data.verify(app).await?;
         let mut running: Vec<Handle> = assigned
             .instances
             .iter()
@@ -222,7 +221,7 @@ impl Backups {
         })
     }
 
-    /// Replaces an app's data with the backup that was requested at this revision, and reports that.
+    /// Unpacks the backup that was requested at this revision, and reports that.
     pub(crate) async fn restore(&self, app: &Name, since: Revision) -> Result<(), CallError> {
         // A stale task would overwrite what the app has written since.
         let assignment = self.link.confirmed_assignment().await?;
@@ -233,93 +232,135 @@ impl Backups {
             Some(DataTask::Restore { requested, backup }) if *requested == since => backup,
             _ => return Ok(()),
         };
-        let loaded = async {
-            self.data.check_is_local()?;
-            if !self.data.store.is_restored(app, since) {
-                self.unpack(app, assigned.is_contained, backup, since).await?;
-            }
-            self.data.store.id().map_err(|error| error.to_string())
+        let unpacked = if self.data.has_identities(&assignment) {
+            self.prepare(app, assigned, backup, since).await
+        } else {
+            self.replace(app, assigned, backup, since).await
         };
-        let report = match loaded.await {
-            Ok(store) => {
-                let path = self.data.store.of(app).to_string_lossy().into_owned();
-                Report::BackupRestored {
-                    app: app.clone(),
-                    requested: since,
-                    store,
-                    path,
-                }
-            }
+        let why = match unpacked {
+            Ok(report) => match self.link.report(report).await? {
+                Receipt::Refused(why) => why,
+                _ => return Ok(()),
+            },
             Err(why) => {
-                let reason = format!(
-                    "cannot restore backup {} on node {}: {why}",
-                    backup.number, self.data.node
-                );
-                Report::DataTaskFailed {
-                    app: app.clone(),
-                    requested: since,
-                    reason,
-                }
+                let (scratch, _) = self.data.store.restore_paths(app, since);
+                let _ = tokio::fs::remove_dir_all(scratch).await;
+                why
             }
+        };
+        let report = Report::DataTaskFailed {
+            app: app.clone(),
+            requested: since,
+            reason: format!(
+                "cannot restore backup {} on node {}: {why}",
+                backup.number, self.data.node
+            ),
         };
         self.link.report(report).await.map(drop)
+    }
+
+    /// Unpacks a backup beside the app's directory. The switch to it is a separate step.
+    async fn prepare(
+        &self,
+        app: &Name,
+        assigned: &AssignedApp,
+        backup: &data::Backup,
+        since: Revision,
+    ) -> Result<Report, String> {
+        let (scratch, complete) = self.data.store.restore_paths(app, since);
+        if !complete.exists() {
+            self.unpack(app, assigned, backup, &scratch).await?;
+            let content = if backup.is_dump {
+                Content::Dump
+            } else {
+                Content::Data
+            };
+            let finished = self.data.store.finish_unpacking(app, since, content);
+            finished.map_err(|error| error.to_string())?;
+        }
+        let reported = self.data.report_unpacked(app, &complete).await;
+        let id = reported.map_err(|error| error.to_string())?;
+        Ok(Report::BackupUnpacked {
+            app: app.clone(),
+            requested: since,
+            id: id.ok_or("the unpacked backup has disappeared")?,
+        })
+    }
+
+    /// Below feature level 12, the backup replaces the app's directory immediately.
+    async fn replace(
+        &self,
+        app: &Name,
+        assigned: &AssignedApp,
+        backup: &data::Backup,
+        since: Revision,
+    ) -> Result<Report, String> {
+        self.data.check_is_local()?;
+        let store = &self.data.store;
+        if !store.is_restored(app, since) {
+            let (scratch, _) = store.restore_paths(app, since);
+            self.unpack(app, assigned, backup, &scratch).await?;
+            let replaced = store.replace(app, &scratch, since, backup.is_dump);
+            replaced.map_err(|error| error.to_string())?;
+        }
+        Ok(Report::BackupRestored {
+            app: app.clone(),
+            requested: since,
+            store: store.id().map_err(|error| error.to_string())?,
+            path: store.of(app).to_string_lossy().into_owned(),
+        })
     }
 
     async fn unpack(
         &self,
         app: &Name,
-        is_contained: bool,
+        assigned: &AssignedApp,
         backup: &data::Backup,
-        since: Revision,
+        directory: &Path,
     ) -> Result<(), String> {
-        let archive = self
-            .files
-            .path(backup.digest)
-            .await
-            .map_err(|error| error.to_string())?;
-        let new = self.data.store.scratch(app, &format!("restore.{since}"));
-
-        let put = async {
-            let folder = new.clone();
-            let is_uploaded = backup.node == data::UPLOADED;
-            blocking(move || snapshot::unpack(&archive, &folder, is_uploaded)).await?;
-            // The user of apps may have another number here; those of an image have the same.
-            if !is_contained {
-                let user = self
-                    .environment
-                    .user(app)
-                    .await
-                    .map_err(|failure| failure.reason)?;
-                user.hand_over(&new).await.map_err(|error| error.to_string())?;
-            }
-            self.data
-                .store
-                .replace(app, &new, since, backup.is_dump)
-                .map_err(|error| error.to_string())
-        };
-        let put = put.await;
-        if put.is_err() {
-            let _ = tokio::fs::remove_dir_all(&new).await;
+        let archive = self.files.path(backup.digest).await;
+        let archive = archive.map_err(|error| error.to_string())?;
+        let target = directory.to_owned();
+        let is_uploaded = backup.node == data::UPLOADED;
+        blocking(move || snapshot::unpack(&archive, &target, is_uploaded)).await?;
+        // The user of apps may have another number here; those of an image have the same.
+        if !assigned.is_contained {
+            let user = self
+                .environment
+                .user(app)
+                .await
+                .map_err(|failure| failure.reason)?;
+            user.hand_over(directory)
+                .await
+                .map_err(|error| error.to_string())?;
         }
-        put
+        Ok(())
     }
 
-    /// Has an instance read the backup that its own command once wrote, before anybody reaches it.
+    /// Makes a replica load the dump that a restore has left in its directory, before it gets any traffic.
     pub(crate) async fn restore_dump(&self, id: &InstanceId, declared: &Spec) -> Result<(), Failure> {
-        if !self.data.store.has_dump(&id.app) {
-            return Ok(());
+        let store = &self.data.store;
+        let record = |content| {
+            store.set_content(&id.app, content).map_err(|error| {
+                Failure::transient(format!("cannot record the progress of the restore: {error}"))
+            })
+        };
+        match store.content(&id.app) {
+            Content::Data => return Ok(()),
+            Content::Dump => {}
+            // A second load could duplicate rows, or succeed on half of them.
+            Content::PartlyLoaded => {
+                return Err(Failure::permanent(
+                    "`backup.restore` was interrupted or has failed, and is not run twice; restore the backup again",
+                ));
+            }
         }
-
         if let Some(command) = &declared.backup.restore {
+            record(Content::PartlyLoaded)?;
             let ran = self.run_beside(id, command, "+e").await;
             ran.map_err(|failed| Failure::transient(format!("`backup.restore` failed: {}", failed.reason)))?;
         }
-        self.data.store.forget_dump(&id.app).map_err(|error| {
-            Failure::transient(format!(
-                "the app's data was restored, but this node cannot record that the restore is complete: \
-                 {error}"
-            ))
-        })
+        record(Content::Data)
     }
 
     /// Runs a backup or restore command in a shell with this option and `pipefail`. Returns its last output, which is also added

@@ -14,7 +14,7 @@ use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 
 const NAME: &str = "cleanup";
@@ -46,6 +46,12 @@ impl Cleanup {
             }
             if let Err(error) = self.remove_preview_data().await {
                 let error = format!("cannot remove the data of a deleted preview (will retry): {error}");
+                show_error(&task, NAME, error);
+            }
+            let store = self.store.clone();
+            let expired = tokio::task::spawn_blocking(move || store.expire_databases(SystemTime::now()));
+            if let Ok(Err(error)) = expired.await {
+                let error = format!("cannot delete the saved databases of replicas (will retry): {error}");
                 show_error(&task, NAME, error);
             }
             if Instant::now() >= remove_at {

@@ -51,6 +51,7 @@ pub use assignment::{
 };
 pub use backup_quota::BackupQuota;
 pub use batcher::Batcher;
+pub use data::DataUsage;
 pub use in_flight::InFlight;
 pub use kubernetes::{ImageRegistry, Kubernetes};
 pub use lease::{COMMAND as GUARD, guard};

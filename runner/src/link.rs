@@ -5,6 +5,7 @@ use onward_node::{BoxFuture, CallError, Unsealed};
 use onward_runner_builds::NeededBuilds;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::NodeRecord;
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
@@ -55,6 +56,14 @@ pub trait Link: Send + Sync + 'static {
 
     /// The space for the next backup of an app, given `apps.backup_quota_mib` in bytes.
     fn backup_quota(&self, app: Name, app_quota: Option<u64>) -> Call<'_, BackupQuota>;
+
+    /// What is recorded about the directories of these apps on this node, or of all apps that have any here. From feature
+    /// level 12 on.
+    fn data_records(
+        &self,
+        apps: Option<Vec<Name>>,
+        is_linearizable: bool,
+    ) -> Call<'_, BTreeMap<Name, NodeRecord>>;
 }
 
 /// What the servers know about an instance that a node has found on its machine.

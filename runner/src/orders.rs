@@ -125,6 +125,11 @@ impl Orders {
         tracing::warn!(instance = %id, ?delay, "restarting a crashed instance while no server is reachable");
         self.drivers.stop(id, GRACE).await.map_err(CallError::transient)?;
         tokio::time::sleep(delay).await;
+        if !self.programs.data.is_unchanged(&id.app).await {
+            return Err(CallError::Transient(format!(
+                "cannot restart {id}: the app's data directory is missing or empty"
+            )));
+        }
         // A driver starts an instance only once. This also deletes the log, whose end is in `reason`.
         self.drivers.forget(id).await;
         self.drivers.start(order).await.map_err(CallError::transient)?;

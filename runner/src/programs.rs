@@ -1,6 +1,7 @@
 //! Turns the result of a build into the program that a driver runs.
 
 use crate::artifacts::{Artifact, Artifacts};
+use crate::data::AppData;
 use crate::failure::Failure;
 use crate::private_names::PrivateNames;
 use crate::sources::Code;
@@ -11,7 +12,6 @@ use onward_runner_drivers::Program;
 use onward_runner_drivers::container::Contained;
 use onward_runner_drivers::kubernetes::PodOptions;
 use onward_runner_drivers::site::folder_in;
-use onward_runner_host::data::Store;
 use onward_statemachine::deployments;
 use onward_statemachine::deployments::apps::{Name, Protocol, Site, Spec};
 use onward_statemachine::deployments::builds::Inputs;
@@ -23,7 +23,7 @@ pub(crate) struct Programs {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) artifacts: Arc<Artifacts>,
     pub(crate) names: Arc<PrivateNames>,
-    pub(crate) store: Store,
+    pub(crate) data: Arc<AppData>,
     pub(crate) settings: Live<Settings>,
     /// Whether a setting specifies where instances listen, so that clients can reach them directly.
     pub(crate) exposes_instances: bool,
@@ -59,7 +59,7 @@ impl Programs {
             .parent
             .as_ref()
             .is_some_and(|parent| parent.branch.is_some());
-        if let Err(error) = self.store.note_preview(app, is_preview) {
+        if let Err(error) = self.data.store.note_preview(app, is_preview) {
             tracing::warn!(%app, %error, "cannot record whether the app's data directory belongs to a preview");
         }
         Ok(program)
@@ -73,6 +73,7 @@ impl Programs {
         inputs: &Inputs,
         made: Artifact,
     ) -> Result<Program, Failure> {
+        self.data.verify(app).await.map_err(Failure::transient)?;
         let run = spec.run.clone();
         let address = self.local_address(app, spec.protocol);
         let assignment = self.link.assignment();

@@ -3,6 +3,7 @@
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Detection, Findings, Name, SourceId};
+use onward_statemachine::deployments::data::Observation;
 use onward_statemachine::deployments::instances::{LaunchResult, Progress, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs, releases};
@@ -124,6 +125,18 @@ pub enum Report {
         commit: SourceId,
         author: String,
         subject: String,
+    },
+    /// All directories of an app on the node. From feature level 12 on.
+    DataDirectories {
+        app: Name,
+        store: Uuid,
+        directories: Vec<Observation>,
+    },
+    /// The backup of a restore is complete in this directory. From feature level 12 on.
+    BackupUnpacked {
+        app: Name,
+        requested: Revision,
+        id: Uuid,
     },
 }
 

@@ -179,11 +179,19 @@ impl Runner {
             runtimes: Runtimes::new(directory.join(RUNTIMES)),
             settings: settings.clone(),
         });
+        let data = Arc::new(AppData {
+            link: link.clone(),
+            store: store.clone(),
+            node,
+            instances: instances_directory(&directory),
+            last_seen: Default::default(),
+            kubernetes: kubernetes.map(|kubernetes| kubernetes.cluster),
+        });
         let programs = Arc::new(Programs {
             link: link.clone(),
             artifacts: artifacts.clone(),
             names: names.clone(),
-            store: store.clone(),
+            data: data.clone(),
             settings: settings.clone(),
             exposes_instances: config.exposes_instances,
         });
@@ -191,12 +199,6 @@ impl Runner {
             drivers: drivers.clone(),
             programs: programs.clone(),
             environment: environment.clone(),
-        });
-        let data = Arc::new(AppData {
-            link: link.clone(),
-            store: store.clone(),
-            node,
-            kubernetes: kubernetes.map(|kubernetes| kubernetes.cluster),
         });
         let backups = Arc::new(Backups {
             link: link.clone(),
@@ -325,9 +327,14 @@ impl Runner {
     /// Works for as long as it is polled. Instances keep running when the future is dropped.
     pub async fn run(&self, tasks: &Tasks) {
         self.artifacts.clean();
+        let store = self.reconciler.data.store.clone();
+        let reconcile = async {
+            let _ = tokio::task::spawn_blocking(move || store.remove_leftovers()).await;
+            tokio::join!(self.reconciler.run(tasks), self.reconciler.data.run(tasks))
+        };
         tokio::join!(
             Box::pin(self.drivers.run()),
-            Box::pin(self.reconciler.run(tasks)),
+            Box::pin(reconcile),
             Box::pin(self.leases.keep()),
             Box::pin(self.monitor.run(tasks)),
             Box::pin(self.cleanup.run(tasks)),

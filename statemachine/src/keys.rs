@@ -329,6 +329,8 @@ pub const COMMITS: u8 = 0x92;
 
 /// The open pull requests of an app's repository, by app.
 pub const PULL_REQUESTS: u8 = 0xb0;
+/// The data directories of apps, by app.
+pub const APP_DIRECTORIES: u8 = 0x93;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

@@ -130,6 +130,135 @@ fn a_database_is_restored_on_another_node_under_its_running_app() {
 }
 
 #[test]
+fn an_import_can_be_undone_after_later_backups() {
+    let cluster = Cluster::start_with_keys(1);
+    told(&cluster, "addon add shop postgres");
+    home(&cluster, &service_app(&cluster, "shop"));
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 1 AS id");
+    let dump = cluster.dir.path().join("shop.dump").display().to_string();
+    told(&cluster, &format!("addon export shop postgres {dump}"));
+    sql(&cluster, "shop", "UPDATE orders SET id = 2");
+    told(&cluster, &format!("addon import shop postgres {dump} --yes"));
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "1");
+    for _ in 0..3 {
+        told(&cluster, "addon backup shop postgres");
+    }
+    told(&cluster, "addon restore shop postgres --undo --yes");
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "2");
+}
+
+#[test]
+fn a_dump_that_cannot_be_loaded_leaves_the_database_as_it_was() {
+    let (_server, url) = site_postgres();
+    let cluster = Cluster::start_with_keys(1);
+    told(&cluster, "addon add managed postgres");
+    told(
+        &cluster,
+        &format!("secret put admin --file {}", cluster.file("url", &url)),
+    );
+    told(&cluster, r#"settings set apps.addon_servers={postgres="admin"}"#);
+    told(&cluster, "addon add external postgres");
+    for app in ["managed", "external"] {
+        eventually("the service app has data", || {
+            let service = json(&cluster, &format!("addon list {app}"))["addons"][0]["service_app"].clone();
+            service.as_str().is_some_and(|name| {
+                json(&cluster, &format!("app get {name}"))["serving"]["active"].is_object()
+            })
+        });
+        home(&cluster, &service_app(&cluster, app));
+        sql(&cluster, app, "CREATE TABLE orders AS SELECT 1 AS id");
+        told(&cluster, &format!("addon backup {app} postgres"));
+        // A dump is loaded with an empty search path, in which this check fails.
+        sql(
+            &cluster,
+            app,
+            "CREATE FUNCTION valid(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM orders; RETURN true; END'; \
+             ALTER TABLE orders ADD CHECK (valid(id))",
+        );
+        told(&cluster, &format!("addon backup {app} postgres"));
+        sql(
+            &cluster,
+            app,
+            "ALTER TABLE orders DROP CONSTRAINT orders_id_check; INSERT INTO orders VALUES (2)",
+        );
+
+        let refusal = cluster.refusal(&["addon", "restore", app, "postgres", "2", "--yes"]);
+        assert!(refusal.contains("does not exist"), "{refusal}");
+        assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "2");
+        assert_eq!(
+            json(&cluster, &format!("addon list {app}"))["addons"][0]["health"],
+            "degraded"
+        );
+
+        told(&cluster, &format!("addon restore {app} postgres 1 --yes"));
+        assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "1");
+        told(&cluster, &format!("addon restore {app} postgres --undo --yes"));
+        assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "2");
+    }
+
+    let crash = r#"cd "$DATA_DIR/postgres/data"; pid=$(head -n 1 postmaster.pid); cd /; mv "$DATA_DIR/postgres" "$DATA_DIR/lost"; kill -QUIT $pid"#;
+    cluster.cli(&["exec", &service_app(&cluster, "managed"), "--", "sh", "-c", crash]);
+    eventually("the list shows that the database is down", || {
+        json(&cluster, "addon list managed")["addons"][0]["health"] == "down"
+    });
+    eventually("the server refuses to start with an empty database", || {
+        told(
+            &cluster,
+            &format!("app failures {}", service_app(&cluster, "managed")),
+        )
+        .contains("is missing")
+    });
+}
+
+#[test]
+#[ignore = "restarts a server"]
+fn an_interrupted_restore_of_an_external_database_is_reported_and_never_repeated() {
+    let (_server, url) = site_postgres();
+    let cluster = Cluster::start_with_keys(1);
+    let directory = open_folder();
+    let calls = directory.path().join("calls");
+    let hang = format!(
+        "restore() {{\n    echo call >>{}\n    exec sleep 60\n",
+        calls.display()
+    );
+    let hook = include_str!("../../appliers/deployments/hooks/postgres");
+    install_hook(&cluster, &hook.replace("restore() {\n", &hang));
+    told(
+        &cluster,
+        &format!("secret put admin --file {}", cluster.file("url", &url)),
+    );
+    told(&cluster, r#"settings set apps.addon_servers={postgres="admin"}"#);
+    told(&cluster, "addon add shop postgres");
+    eventually("the database is backed up", || {
+        cluster
+            .cli(&["addon", "backup", "shop", "postgres"])
+            .status
+            .success()
+    });
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+
+    let service = service_app(&cluster, "shop");
+    let restore = cluster.http.post(format!(
+        "{}/v1/apps/{service}/data/restore",
+        cluster.nodes[0].http
+    ));
+    assert!(restore.send().expect("a response").status().is_success());
+    eventually("the hook is loading", || calls.exists());
+    cluster.kill(1);
+    let _revived = cluster.revive(1);
+    let backups = || json(&cluster, &format!("app backups {service}"));
+    eventually("the restore has failed", || backups()["failure"].is_string());
+    assert!(
+        backups()["failure"].to_string().contains("restore backup 2"),
+        "{}",
+        backups()
+    );
+    assert!(backups()["restoring"].is_null());
+    assert_eq!(std::fs::read_to_string(calls).expect("written"), "call\n");
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "7");
+}
+
+#[test]
 fn a_new_leader_finishes_an_interrupted_ensure_on_the_sites_server() {
     let (_server, url) = site_postgres();
     let cluster = Cluster::start_with_keys(3);

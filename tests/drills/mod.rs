@@ -189,9 +189,12 @@ fn a_drill_holds_what_acts_outside_until_it_is_ended() {
         "channel set hook --type webhook --url http://{}/",
         original.node.http
     ));
+    original.ok("cluster invite");
+    original.ok("node invite");
     site.back_up(&original);
 
     let drill = site.restore("drill", "--drill");
+    assert_eq!(drill.json("invitation list")["items"], serde_json::json!([]));
     for task in [
         "backups",
         "certificates",

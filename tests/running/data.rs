@@ -41,11 +41,37 @@ fn data_come_back_move_and_outlive_their_node() {
     eventually("it serves from its last backup", || {
         ask_through(&cluster, through, "web/kept") == "moved"
     });
-    // What the node has when it is back is of the past.
     let _back = cluster.revive(next);
+    eventually("an alarm states the loss", || {
+        alarms(&cluster).contains("has lost data in a failover")
+    });
     told(&cluster, "app restart web");
     assert_eq!(ask_through(&cluster, through, "web/kept"), "moved");
     assert_ne!(home(&cluster, "web"), next);
+
+    // The failed node still has the writes that the backup lacks.
+    told(&cluster, "app restore web --undo --yes");
+    answers(&cluster, "web/kept", "lost");
+    told(&cluster, "app data acknowledge web");
+    eventually("the alarm ends", || !alarms(&cluster).contains("failover"));
+
+    let refusal = cluster.refusal(&["cluster", "remove", &next.to_string(), "--yes"]);
+    assert!(
+        refusal.contains("web (") && refusal.contains("--move-data"),
+        "{refusal}"
+    );
+    let url = format!("{}/v1/cluster/members/{next}", through.http);
+    let problem: serde_json::Value = cluster
+        .http
+        .delete(url)
+        .send()
+        .and_then(|it| it.json())
+        .expect("JSON");
+    assert_eq!(problem["code"], "node_has_data");
+    told(&cluster, &format!("cluster remove {next} --move-data --yes"));
+    eventually("the data has left the removed node", || {
+        ask_through(&cluster, through, "web/kept") == "lost"
+    });
 }
 
 #[test]

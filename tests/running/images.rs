@@ -56,9 +56,14 @@ fn what_an_image_declares_holds() {
     assert_eq!(seen, "yes /onward-data\ndocker-init\n");
     assert!(super::json(&cluster, "app get web")["data"].is_null());
 
+    cluster.ok(&["exec", "web", "--", "sh", "-c", "printf rows >/www/notes.db"]);
     told(&cluster, "exec web -- busybox rm /www/warm");
     eventually("the copy is replaced", || {
         told(&cluster, "app failures web").contains("HEALTHCHECK") && ask(&cluster, "web/warm") == "warm"
+    });
+
+    eventually("its database is kept", || {
+        super::alarms(&cluster).contains("notes.db")
     });
 
     source.write("version", "two");

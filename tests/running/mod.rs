@@ -1,6 +1,7 @@
 //! Apps as people run them, day after day.
 
 mod data;
+mod directories;
 mod failures;
 mod figures;
 mod health;
@@ -34,7 +35,7 @@ impl Source {
         std::fs::write(self.0.path().join(name), text).expect("writable");
     }
 
-    fn path(&self) -> &str {
+    pub fn path(&self) -> &str {
         self.0.path().to_str().expect("UTF-8")
     }
 
@@ -113,6 +114,6 @@ pub fn home(cluster: &Cluster, app: &str) -> u64 {
     node().expect("a node")
 }
 
-fn alarms(cluster: &Cluster) -> String {
+pub fn alarms(cluster: &Cluster) -> String {
     both(&cluster.cli(&["cluster", "status"]))
 }

@@ -39,7 +39,7 @@ fn variables_and_processes_hold_no_surprises() {
     });
 
     // A process that was scaled and is not in the Procfile does not block the deploy.
-    let worker = "until rm $DATA_DIR/finish 2>/dev/null; do sleep 0.1; done";
+    let worker = "touch $DATA_DIR/queue; until rm $DATA_DIR/finish 2>/dev/null; do sleep 0.1; done";
     source.write(
         "Procfile",
         &format!("web: exec python3 app.py\nqueue: {worker}\n"),

@@ -128,6 +128,11 @@ pub enum Request {
         ordered: Revision,
         problem: Option<String>,
     },
+    /// From feature level 12 on.
+    DataRecords {
+        apps: Option<Vec<Name>>,
+        is_linearizable: bool,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -116,6 +116,15 @@ declare! {
     APP_BACK_UP = POST "/v1/apps/{app}/backups";
     APP_DATA_RESTORE = POST "/v1/apps/{app}/data/restore";
     APP_DATA_MOVE = POST "/v1/apps/{app}/data/move";
+    APP_DATA_UNDO = POST "/v1/apps/{app}/data/undo";
+    APP_DATA_CHECKPOINT = POST "/v1/apps/{app}/data/checkpoint";
+    APP_DATA_ACKNOWLEDGE = POST "/v1/apps/{app}/data/acknowledge";
+    APP_DATA_COPIES = GET "/v1/apps/{app}/data/copies";
+    APP_DATA_COPY_USE = POST "/v1/apps/{app}/data/copies/{copy}/use";
+    APP_DATA_COPY_DELETE = DELETE "/v1/apps/{app}/data/copies/{copy}";
+    APP_BACKUP_DELETE = DELETE "/v1/apps/{app}/backups/{number}";
+    NODE_DATA = GET "/v1/nodes/{node}/data";
+    NODE_EVACUATE = POST "/v1/nodes/{node}/evacuate";
 
     BUILD_LIST = GET "/v1/apps/{app}/builds";
     BUILD_GET = GET "/v1/apps/{app}/builds/{number}";

@@ -80,7 +80,7 @@ const PAGES: [(&str, &str, &str); 15] = [
 
 /// More specific sections of the manual, by topic and wording. The first match counts.
 #[rustfmt::skip]
-const SECTIONS: [(&str, &str, &str); 32] = [
+const SECTIONS: [(&str, &str, &str); 36] = [
     ("members", "is damaged", "troubleshooting.md#damaged-database"),
     ("backups", "`onward recovery ", "disaster-recovery.md#restore-drills-and-paused-work"),
     ("members", "upgrade", "upgrade.md"),
@@ -102,6 +102,10 @@ const SECTIONS: [(&str, &str, &str); 32] = [
     ("apps", "`onward node list`", "scheduling.md#pending-replicas"),
     ("apps", "which is lost or removed", "agents.md#failures"),
     ("apps", "which stores its data", "app-data.md#recover-from-a-server-failure"),
+    ("apps", "in a failover", "app-data.md#automatic-failover"),
+    ("apps", "outside of $DATA_DIR", "app-data.md#databases-in-temporary-directories"),
+    ("apps", "`onward app data ", "app-data.md#data-directory-alarms"),
+    ("apps", "`onward app move ", "app-data.md#move-an-app-to-another-server"),
     ("apps", "add-on `", "addons.md"),
     ("apps", "job `", "jobs.md"),
     ("networks", "`onward network address list`", "service-addresses.md"),

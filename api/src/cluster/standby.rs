@@ -3,21 +3,25 @@
 use super::members::done;
 use super::view::answer_of;
 use crate::convert::time;
+use crate::deployments::data::stranded::{self, LeaveData};
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
-use crate::server::problem;
+use crate::server::problem::{self, NODE_HAS_DATA, Problem};
 use crate::server::request::{Call, Json, Params};
 use crate::wire::standby::{Activate, Progress, Server, Standby};
 use futures::future::join_all;
 use onward_api_client::endpoints::STANDBY_GET;
 use onward_node::membership::{Activation, UnderWay};
 use onward_node::{ClusterStatus, Member};
-use onward_statemachine::{NodeId, standby};
+use onward_statemachine::{NodeId, files, standby};
 use std::time::Duration;
+use tokio::time::Instant;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+const FILES_TIMEOUT: Duration = Duration::from_secs(5);
+const FILES_INTERVAL: Duration = Duration::from_millis(200);
 
 endpoints! {
     tag "cluster";
@@ -28,7 +32,7 @@ endpoints! {
 
     /// Make the standby site the active one
     STANDBY_ACTIVATE => activate,
-        Only(Write, Cluster), logs_who, body<Activate>, done;
+        Only(Write, Cluster), logs_who, query<LeaveData>, body<Activate>, done;
 }
 
 query! {
@@ -66,6 +70,42 @@ async fn progress_of(app: &App, node: NodeId) -> Option<Progress> {
     servers.into_iter().find(|server| server.node == node.0)?.progress
 }
 
+/// Waits until a voter other than `node` has all stored files. A server that has just joined may still be copying them.
+pub(super) async fn check_files_remain(app: &App, node: NodeId) -> Result<(), Problem> {
+    let total = app.dependencies.reader.read(files::total);
+    let deadline = Instant::now() + FILES_TIMEOUT;
+    loop {
+        let status = app.dependencies.cluster.status();
+        let others = status
+            .members
+            .iter()
+            .filter(|member| member.voter && member.id != node);
+        let reports = join_all(others.map(|member| member_progress(app, &status, member.id))).await;
+        let reports = Vec::from_iter(reports.into_iter().flatten());
+        // Without any other working voter, the removal itself is refused.
+        if total.count == 0
+            || reports.is_empty()
+            || reports.iter().any(|it| it.files_revision >= total.changed.0)
+        {
+            return Ok(());
+        }
+        if Instant::now() > deadline {
+            return Err(NODE_HAS_DATA.because(format!(
+                "node {node} may have the only copy of stored files, such as app backups, because no other voter has all of \
+                 them yet; retry when `onward standby status` shows no missing files, or pass --leave-data"
+            )));
+        }
+        tokio::time::sleep(FILES_INTERVAL).await;
+    }
+}
+
+async fn member_progress(app: &App, status: &ClusterStatus, node: NodeId) -> Option<Progress> {
+    if node == status.node {
+        return Some(own_progress(app, status));
+    }
+    progress_of(app, node).await
+}
+
 async fn get(app: App, Params(whose): Params<Whose>) -> Answer {
     let status = app.dependencies.cluster.status();
     // In a planned switch, the standby site votes before it is the active one.
@@ -77,12 +117,10 @@ async fn get(app: App, Params(whose): Params<Whose>) -> Answer {
         node: member.id.0,
         standby: arriving.contains(&member.id) || status.observers.contains(member),
         http_url: member.http_url.clone(),
-        progress: if member.id == status.node {
-            Some(own_progress(&app, &status))
-        } else if whose.own == Some(true) {
+        progress: if whose.own == Some(true) && member.id != status.node {
             None
         } else {
-            progress_of(&app, member.id).await
+            member_progress(&app, &status, member.id).await
         },
     };
     let mut servers = Vec::new();
@@ -109,12 +147,29 @@ async fn get(app: App, Params(whose): Params<Whose>) -> Answer {
     .answer()
 }
 
-async fn activate(app: App, Call { actor, .. }: Call, Json(request): Json<Activate>) -> Answer {
+async fn activate(
+    app: App,
+    Call { actor, .. }: Call,
+    Params(leave): Params<LeaveData>,
+    Json(request): Json<Activate>,
+) -> Answer {
+    let mut carried = Vec::new();
     let activation = match request {
-        Activate::Planned { nodes } => Activation::Planned {
-            nodes: nodes.into_iter().map(NodeId).collect(),
-            actor,
-        },
+        Activate::Planned { nodes } => {
+            let status = app.dependencies.cluster.status();
+            let old = status
+                .servers()
+                .map(|member| member.id)
+                .filter(|id| !nodes.contains(&id.0));
+            // Without a leader, the switch itself is refused.
+            if status.healthy {
+                carried = leave.to_carry(&app, &old.collect()).await?;
+            }
+            Activation::Planned {
+                nodes: nodes.into_iter().map(NodeId).collect(),
+                actor: actor.clone(),
+            }
+        }
         Activate::Forced { node, cluster_id } => {
             let forks = app.dependencies.reader.read(standby::forks);
             if forks
@@ -126,7 +181,7 @@ async fn activate(app: App, Call { actor, .. }: Call, Json(request): Json<Activa
             Activation::Forced {
                 node: NodeId(node),
                 cluster: cluster_id,
-                actor,
+                actor: actor.clone(),
             }
         }
     };
@@ -136,5 +191,6 @@ async fn activate(app: App, Call { actor, .. }: Call, Json(request): Json<Activa
         .activate(activation, app.dependencies.limits.deadline_ms)
         .await;
     activated.map_err(|error| problem::not_changed(&error))?;
+    stranded::carry(&app, &actor, &carried).await?;
     done(&app, &())
 }

@@ -12,6 +12,7 @@ use crate::wire::addons::{Addon, AddonState, Addons};
 use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::addons::{self, Id, State};
 use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::{data, instances};
 use onward_statemachine::{Command, Fault, View};
 
 codes!(addons::Refusal {
@@ -77,13 +78,65 @@ async fn list(app: App, Params(ListAddons { app: only, fresh }): Params<ListAddo
     found.await?.answer()
 }
 
+/// What was last observed of a provisioned add-on, and the reason for a problem.
+fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, Option<String>), Fault> {
+    let name = &service.app;
+    let backups = data::backups(view, name)?;
+    let directories = data::directories(view, name)?;
+    if backups.restoring.is_some() || matches!(directories.operation, Some(data::Operation::Load { .. })) {
+        return Ok(("restoring", None));
+    }
+    let failure = backups.failure.map(|(_, reason)| reason);
+    // The service app of an external server is only a client.
+    if service.is_external() {
+        return Ok((if failure.is_some() { "degraded" } else { "unknown" }, failure));
+    }
+    let Some(app) = apps::get(view, name)?.filter(|app| app.running) else {
+        return Ok(("stopped", None));
+    };
+    let serving = instances::serving(view, name)?.unwrap_or_default();
+    let mut is_up = !serving.active.is_empty();
+    let mut problem = None;
+    if let Some(data) = data::get(view, name)? {
+        is_up &= data.waiting_since.is_none();
+        problem = super::data::critical(view, name, &data, &directories)?
+            .into_iter()
+            .next();
+    }
+    let trouble = instances::trouble(view, name, &app, &serving)?;
+    if !is_up && problem.is_none() && trouble.is_none() {
+        return Ok(("starting", None));
+    }
+    let trouble = trouble.map(|trouble| {
+        let what = match trouble {
+            instances::Trouble::Crashing { .. } => "keeps crashing",
+            _ if is_up => "has a problem",
+            _ => "is not running",
+        };
+        format!("the server {what}; see `onward app failures {name}`")
+    });
+    Ok(match problem.or(trouble).or(failure) {
+        None => ("healthy", None),
+        reason => (if is_up { "degraded" } else { "down" }, reason),
+    })
+}
+
 fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Fault> {
     let service = row.service.as_ref();
     let service_app = match service {
         Some(service) => apps::get(view, &service.app)?.map(|_| service.app.0.clone()),
         None => None,
     };
+    let (health, health_reason) = match (row.state, service) {
+        (State::Ready { .. }, Some(service)) => {
+            let (health, reason) = health(view, service)?;
+            (Some(health.to_owned()), reason)
+        }
+        _ => (None, None),
+    };
     Ok(Addon {
+        health,
+        health_reason,
         app: id.app.0,
         addon: id.kind,
         state: match row.state {

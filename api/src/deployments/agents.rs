@@ -2,11 +2,12 @@
 
 use crate::access::convert::hash;
 use crate::convert::{ConvertFrom, time};
+use crate::deployments::data::stranded::LeaveData;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::problem::{NO_KEYS, codes};
-use crate::server::request::{Call, Fresh, Json, Path};
+use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Agent, Invite, Invited, Roles};
@@ -54,7 +55,7 @@ endpoints! {
 
     /// Remove an agent and revoke its key, or remove a Kubernetes cluster and its credentials
     NODE_REMOVE => remove,
-        All(Write, Cluster), writes, done;
+        All(Write, Cluster), writes, query<LeaveData>, done;
 }
 
 async fn invite(app: App, call: Call, Json(invite): Json<Invite>) -> Answer {
@@ -98,8 +99,17 @@ async fn set_roles(
     app.propose(call, AnyCommand::Agents(command)).await?.answer()
 }
 
-async fn remove(app: App, Path(node): Path<u64>, call: Call) -> Answer {
+async fn remove(app: App, Path(node): Path<u64>, call: Call, Params(leave): Params<LeaveData>) -> Answer {
     let node = NodeId(node);
+    // A repeated request finds the agent removed.
+    if app
+        .dependencies
+        .reader
+        .read(|view| agents::get(view, node))
+        .is_some()
+    {
+        leave.check(&app, node).await?;
+    }
     let mut command = agents::removal(node);
     let cluster = app.read(Fresh::default(), |view| {
         Ok(kubernetes::get(view, node)?.and(agents::get(view, node)?))

@@ -1,7 +1,7 @@
 //! `/v1/apps/{app}/backups`: backups of an app's data, their way back, and moves to another node.
 
 use super::{missing, number};
-use crate::convert::{ConvertFrom, time};
+use crate::convert::time;
 use crate::files::get::ContentRequest;
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
@@ -10,34 +10,67 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{BODY_INVALID, Coded, NOT_FOUND, Problem};
 use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
-use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, Restoring};
+use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, RestoreStep, Restoring};
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::data::{self, BackupCommand, BackupEvent};
+use onward_statemachine::deployments::data::{
+    self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
+};
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, View, files};
 
-impl ConvertFrom<data::Backups> for Backups {
-    fn convert_from(row: data::Backups) -> Self {
-        let backup = |it: data::Backup| Backup {
-            backup: it.number,
-            size: it.size,
-            by_command: it.is_dump,
-            node: it.node.0,
-            made_at: time(it.at),
-        };
-        let restoring = |it: data::Restoring| Restoring {
-            backup: it.backup,
-            node: it.node.map(|node| node.0),
-            loaded: it.is_loaded,
-        };
-        Backups {
-            backups: row.kept.into_iter().rev().map(backup).collect(),
-            backing_up: row.asked.is_some(),
-            restoring: row.restoring.map(restoring),
-            failure: row.failure.map(|(_, reason)| reason),
-        }
+fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Restoring> {
+    let step = operation.map(|operation| match operation {
+        Operation::Unpack { .. } if row.asked.is_some() => RestoreStep::Saving,
+        Operation::Unpack { .. } => RestoreStep::Unpacking,
+        Operation::Switch { .. } => RestoreStep::Switching,
+        Operation::Trial { .. } => RestoreStep::Checking,
+        Operation::Revert { .. } => RestoreStep::Reverting,
+        Operation::Load { saved: None, .. } => RestoreStep::Saving,
+        Operation::Load { .. } => RestoreStep::Loading,
+    });
+    if let Some(&Operation::Load { backup, .. }) = operation {
+        return Some(Restoring {
+            backup: Some(backup),
+            node: None,
+            loaded: false,
+            step,
+        });
+    }
+    row.restoring.as_ref().map(|it| Restoring {
+        backup: it.backup,
+        node: it.node.map(|node| node.0),
+        loaded: it.is_loaded,
+        step,
+    })
+}
+
+fn described(row: data::Backups, directories: &data::Directories) -> Backups {
+    let backup = |it: &data::Backup| Backup {
+        backup: it.number,
+        size: it.size,
+        by_command: it.is_dump,
+        node: it.node.0,
+        made_at: time(it.at),
+        protected: directories.final_backups.contains(&it.number),
+        rejected: directories.rejected_backups.contains(&it.number),
+    };
+    let operation = directories.operation.as_ref();
+    let (can_undo, undo_backup) = match directories.undo {
+        Some(Undo::Directory(id)) => (directories.copy(id).is_some(), None),
+        Some(Undo::Backup(number)) => (true, Some(number)),
+        None => (false, None),
+    };
+    Backups {
+        backups: row.kept.iter().rev().map(backup).collect(),
+        default_backup: directories.default_backup(&row),
+        backing_up: row.asked.is_some(),
+        restoring: restoring(&row, operation),
+        awaits_start: row.restoring.is_none() && matches!(operation, Some(Operation::Trial { .. })),
+        failure: row.failure.map(|(_, reason)| reason),
+        can_undo,
+        undo_backup,
     }
 }
 
@@ -77,6 +110,8 @@ endpoints! {
 
     /// Download a backup of an app's data, as a gzip-compressed tar archive
     APP_BACKUP_GET => download, Named(Write, App), document("application/octet-stream");
+    /// Delete a backup of an app's data
+    APP_BACKUP_DELETE => delete, Named(Write, App), writes, done;
     /// Restore another app's backup, or an uploaded one, into an app (stops and restarts the app)
     APP_BACKUP_IMPORT => import, Named(Write, App), writes, body<Import>, done;
     /// Move an app and its data to another node (stops and restarts the app)
@@ -87,23 +122,21 @@ endpoints! {
 async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let name = Name(name);
     let found = app.read(read.fresh, |view| {
-        apps::get(view, &name)?
-            .map(|_| data::backups(view, &name))
-            .transpose()
+        let backups = described(data::backups(view, &name)?, &data::directories(view, &name)?);
+        Ok(apps::get(view, &name)?.map(|_| backups))
     });
-    found
-        .await?
-        .or_else(|| missing(&name))?
-        .map(Backups::convert_from)
-        .answer()
+    found.await?.or_else(|| missing(&name))?.answer()
 }
 
 async fn propose(app: &App, call: Call, name: String, command: BackupCommand) -> Answer {
-    let command = data::Command::Backups {
-        app: Name(name),
-        command,
+    app.propose(call, command.on(&Name(name))).await?.answer()
+}
+
+async fn delete(app: App, Path((name, text)): Path<(String, String)>, call: Call) -> Answer {
+    let command = DirectoryCommand::DeleteBackup {
+        backup: number(&text)?,
     };
-    app.propose(call, Command::AppData(command)).await?.answer()
+    app.propose(call, command.on(&Name(name))).await?.answer()
 }
 
 async fn back_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
@@ -243,6 +276,7 @@ pub(crate) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
     let alarm = |(app, backups): (Name, data::Backups)| {
         let (_, reason) = backups.failure?;
         let brief = reason.split("; its last output").next().unwrap_or_default();
+        let brief = brief.lines().next().unwrap_or_default();
         let text = format!(
             "app `{app}` has a data backup or restore problem: {brief}; see `onward app backups {app}`"
         );

@@ -238,6 +238,8 @@ edge_codes! {
     KUBERNETES_UNSUPPORTED = 400 "kubernetes_unsupported";
     /// The release has no image, or the image cannot be copied into the registry.
     IMAGE_UNAVAILABLE = 409 "image_unavailable";
+    /// The node stores app data that the operation would leave behind.
+    NODE_HAS_DATA = 409 "node_has_data";
     /// The app is scaled to zero, and could not be woken in time.
     APP_ASLEEP = 409 "app_asleep";
     /// No leader is available, because of an election or because the cluster has no quorum.

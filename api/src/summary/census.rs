@@ -93,6 +93,7 @@ fn count_apps(view: &dyn View, summary: &mut Summary, raised: &mut Collector) ->
         texts(crate::deployments::backups::alarms(view)?),
         "onward app list",
     );
+    raised.raise_few("apps", Warning, texts(data::warnings(view)?), "onward alarm list");
     let troubles = condition::findings(view, conditions)?;
     let brief = condition::abridged(&troubles);
     raised.raise_abridged("apps", troubles, brief);

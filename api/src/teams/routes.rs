@@ -73,6 +73,7 @@ fn described(
     let conditions = instances::conditions(view)?;
     let alarms = [
         data::alarms(view)?,
+        data::warnings(view)?,
         backups::alarms(view)?,
         jobs::alarms_by_app(view)?,
         addons::alarms(view)?,

@@ -203,6 +203,7 @@ const RESERVED: &[(&str, &str)] = &[
         "Instances.Forget",
         "the node that stopped the last of a deleted app",
     ),
+    ("AppData.Directories", "users and nodes, on routes of their own"),
     ("AppData.Found", "the node that has the data"),
     ("AppData.Gone", "the node that had the data"),
     ("AppData.Await", "the leader, while a node is out of contact"),

@@ -322,6 +322,7 @@ impl Deployments {
                 agents: self.agents.clone(),
                 files: Arc::clone(&self.files),
                 store: self.host.store.clone(),
+                scratch: config::folder(&self.config.get().data_dir),
             },
             Arc::clone(&context.reader),
         );

@@ -50,6 +50,9 @@ pub(crate) struct App {
     /// Where its data are, if it has any.
     pub(crate) data: Option<Data>,
     pub(crate) backups: Backups,
+    pub(crate) directories: data::Directories,
+    /// Whether it is the client of an external database, and so has no data of its own.
+    pub(crate) is_external: bool,
     /// Whether any job of it has ever been started.
     pub(crate) has_job_history: bool,
     pub(crate) backup: apps::Backup,
@@ -227,6 +230,8 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     let mut app = App {
         running: row.running && !row.deleting && !backups.holds_app(),
         backups,
+        directories: data::directories(view, name)?,
+        is_external: data::is_external(view, name)?,
         backup: row.spec.backup.clone(),
         deleting: row.deleting,
         data: data::get(view, name)?,

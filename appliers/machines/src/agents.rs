@@ -27,10 +27,13 @@ pub(crate) struct Workload {
 
 impl Workload {
     pub(crate) fn of(view: &dyn View, node: NodeId) -> Result<Self, Fault> {
-        let mut workload = Workload::default();
+        let stranded = data::stranded(view, &BTreeSet::from([node]))?;
+        let mut workload = Workload {
+            with_data: stranded.into_iter().map(|data| data.app).collect(),
+            ..Workload::default()
+        };
         for (app, _) in apps::list(view, None, usize::MAX)?.items {
-            if data::get(view, &app)?.is_some_and(|data| data.node == node) {
-                workload.with_data.insert(app);
+            if workload.with_data.contains(&app) {
                 continue;
             }
             for (release, ordinal) in instances::serving(view, &app)?.unwrap_or_default().live {
@@ -141,7 +144,7 @@ fn retire(
     let Workload { movable, with_data } = Workload::of(view, node)?;
     if !with_data.is_empty() {
         plan.alarms.push(format!(
-            "machine `{serial}` is not retired yet, because it stores the data of {}; move the data with `onward app move`, or give it up with `onward node remove {node}`",
+            "machine `{serial}` is not retired yet, because it stores the data of {}; move the data with `onward node drain {node} --move-data`, or give it up with `onward node remove {node} --leave-data`",
             listed(&with_data)
         ));
     } else if movable.is_empty() || !agent.is_ready() {

@@ -1,6 +1,7 @@
 //! `onward cluster invite`: the invitation that a new server needs to join.
 
 use crate::access::invitation::warn_if_shortened;
+use crate::deployments::node::data::{DataOptions, describe, stranded};
 use crate::shell::{Failure, Result, Session, duration};
 use clap::Args;
 use onward_api_client::client::{Client, Error, hash_digits, new_secret};
@@ -20,6 +21,8 @@ pub struct Invite {
     /// Invite an observer, which never votes and belongs to the standby site
     #[arg(long, conflicts_with = "replaces")]
     observer: bool,
+    #[command(flatten)]
+    data: DataOptions,
 }
 
 /// The invitation, as structured output.
@@ -88,6 +91,7 @@ pub(crate) async fn invite(
         valid,
         replaces,
         observer,
+        data,
     }: Invite,
 ) -> Result {
     if let Some(id) = replaces {
@@ -100,6 +104,18 @@ pub(crate) async fn invite(
             );
             return Err(Failure::Refused(why));
         }
+        if members.len() == 1 && !data.leave_data {
+            let apps = stranded(&session.client, id).await?;
+            if !apps.is_empty() {
+                return Err(Failure::Refused(format!(
+                    "node {id} stores the data of {}; to take the data along, invite the new server without --replaces, \
+                     and run `onward cluster remove {id} --move-data` once it has joined; or pass --leave-data",
+                    describe(&apps)
+                )));
+            }
+        }
+        data.prepare(session, id, &format!("replace node {id}"), true)
+            .await?;
     }
     let made = InviteOutput {
         observer,

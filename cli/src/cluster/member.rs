@@ -2,6 +2,7 @@
 
 use super::invite;
 use super::status::{MemberDetail, as_leader_sees, step};
+use crate::deployments::node::data::{DataOptions, stranded};
 use crate::shell::{Failure, Result, Session, count, duration};
 use clap::Args;
 use onward_api_client::client::{Error, Paging};
@@ -33,6 +34,8 @@ pub struct Replace {
     #[arg(long)]
     stolen: bool,
     #[command(flatten)]
+    data: DataOptions,
+    #[command(flatten)]
     wait: Wait,
 }
 
@@ -42,6 +45,8 @@ pub struct Remove {
     /// The ID of the member to remove
     #[arg(value_name = "NODE")]
     node: u64,
+    #[command(flatten)]
+    data: DataOptions,
     /// Skip the confirmation prompt
     #[arg(long, short)]
     yes: bool,
@@ -70,7 +75,7 @@ pub struct Wait {
 pub(crate) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let admitted = session.client.cluster_add(&arguments.peer_address).await?;
     let admitted = with_invitation(session, admitted).await;
-    follow(session, admitted, &arguments.wait).await
+    follow(session, admitted, &arguments.wait, false).await
 }
 
 /// Admits a node to replace a member, and follows its progress until it is a voter.
@@ -79,18 +84,35 @@ pub(crate) async fn replace(session: &mut Session<'_>, arguments: Replace) -> Re
         node,
         peer_address,
         stolen,
+        mut data,
         wait,
     } = arguments;
     let peer_address = match peer_address {
         Some(peer_address) => peer_address,
         None => address_of(session, node).await?,
     };
+    // Nothing may delay the new keys, and the data of a stolen disk cannot be moved.
+    data.leave_data |= stolen;
+    data.prepare(session, node, &format!("replace node {node}"), true)
+        .await?;
     if stolen {
         renew_keys(session, node).await?;
     }
-    let admitted = session.client.cluster_replace(node, &peer_address).await?;
+    // Servers of earlier releases reject the parameter.
+    let leaves_data = data.leave_data
+        && !stranded(&session.client, node)
+            .await
+            .is_ok_and(|apps| apps.is_empty());
+    let admitted = if leaves_data {
+        session
+            .client
+            .cluster_replace_leaving_data(node, &peer_address)
+            .await?
+    } else {
+        session.client.cluster_replace(node, &peer_address).await?
+    };
     let admitted = with_invitation(session, admitted).await;
-    follow(session, admitted, &wait).await
+    follow(session, admitted, &wait, leaves_data).await
 }
 
 async fn address_of(session: &mut Session<'_>, node: u64) -> Result<String> {
@@ -164,11 +186,14 @@ async fn with_invitation(
 
 /// Removes a member.
 pub(crate) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Result {
-    let Remove { node, yes } = arguments;
-    session
-        .output
-        .confirm(&format!("permanently remove node {node} from the cluster"), yes)?;
-    let done = session.client.cluster_remove(node).await?;
+    let Remove { node, data, yes } = arguments;
+    let action = format!("permanently remove node {node} from the cluster");
+    data.prepare(session, node, &action, yes).await?;
+    let done = if data.leave_data {
+        session.client.cluster_remove_leaving_data(node).await?
+    } else {
+        session.client.cluster_remove(node).await?
+    };
     let left = session.client.cluster().await.ok();
     session.output.done(&done, |_| {
         let left = left.map(|status| format!("; the cluster has {}", voters(&status.value)));
@@ -196,7 +221,12 @@ const INVITATION_VALID: Duration = Duration::from_secs(60 * 60);
 const LOOK_EVERY: Duration = Duration::from_millis(300);
 
 /// Prints how to start a node, and follows it until it is a voter: a line for each step, and progress on a terminal.
-async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wait: &Wait) -> Result {
+async fn follow(
+    session: &mut Session<'_>,
+    admitted: Stamped<AdmittedMember>,
+    wait: &Wait,
+    leaves_data: bool,
+) -> Result {
     let AdmittedMember {
         peer_address,
         command,
@@ -238,7 +268,13 @@ async fn follow(session: &mut Session<'_>, admitted: Stamped<AdmittedMember>, wa
                 }
                 // The node was started without naming the member that it replaces.
                 Arrival::Beside(gone) => {
-                    if let Err(error @ Error::Refused(_)) = session.client.cluster_remove(gone).await {
+                    let removed = match session.client.cluster_remove(gone).await {
+                        Err(Error::Refused(problem)) if problem.code == "node_has_data" && leaves_data => {
+                            session.client.cluster_remove_leaving_data(gone).await
+                        }
+                        removed => removed,
+                    };
+                    if let Err(error @ Error::Refused(_)) = removed {
                         return Err(error.into());
                     }
                 }

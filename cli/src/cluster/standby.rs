@@ -1,8 +1,11 @@
 //! `onward standby`.
 
+use crate::deployments::node::data;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, count, exact, examples};
 use clap::Args;
+use onward_api_client::client::{Client, Consistency};
 use onward_api_client::wire::Stamped;
+use onward_api_client::wire::app_data::StrandedApp;
 use onward_api_client::wire::standby::{Activate, Progress, Server, Standby};
 use std::time::{Duration, Instant};
 
@@ -35,6 +38,9 @@ pub struct Arguments {
     /// Continue without the active site, and lose the writes that the standby site has not received
     #[arg(long)]
     force: bool,
+    /// Leave app data on the servers of the old site, instead of moving it to the new one
+    #[arg(long, conflicts_with = "force")]
+    leave_data: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -138,11 +144,34 @@ async fn activate(session: &mut Session<'_>, arguments: Arguments) -> Result {
     if arguments.force {
         force(session, &standby, &site, arguments.yes).await
     } else {
-        switch(session, &standby, &site, arguments.yes).await
+        switch(session, &standby, &site, &arguments).await
     }
 }
 
-async fn switch(session: &mut Session<'_>, standby: &Standby, site: &[&Server], yes: bool) -> Result {
+/// The servers outside of `site` that store app data, and their apps.
+async fn data_outside(
+    client: &Client,
+    standby: &Standby,
+    site: &[&Server],
+) -> Result<(Vec<u64>, Vec<StrandedApp>)> {
+    let mut nodes = Vec::new();
+    let mut apps = Vec::new();
+    for server in standby.servers.iter().filter(|server| !site.contains(server)) {
+        let found = data::stranded(client, server.node).await?;
+        if !found.is_empty() {
+            nodes.push(server.node);
+            apps.extend(found);
+        }
+    }
+    Ok((nodes, apps))
+}
+
+async fn switch(
+    session: &mut Session<'_>,
+    standby: &Standby,
+    site: &[&Server],
+    arguments: &Arguments,
+) -> Result {
     if !site
         .iter()
         .copied()
@@ -159,16 +188,41 @@ async fn switch(session: &mut Session<'_>, standby: &Standby, site: &[&Server], 
         listed(site.iter().copied()),
         listed(standby.servers.iter().filter(|server| !server.standby)),
     );
+    let (with_data, apps) = data_outside(&session.client, standby, site).await?;
+    if !apps.is_empty() {
+        let plan = if arguments.leave_data {
+            "the data of these apps stays on the old site, where they keep running"
+        } else {
+            "these apps are stopped one after another while their data moves to the new site"
+        };
+        session
+            .output
+            .message(&format!("{plan}: {}", data::describe(&apps)));
+    }
     session.output.confirm(
         &format!("make nodes {new} the active site, and nodes {old} the standby site"),
-        yes,
+        arguments.yes,
     )?;
     let nodes = site.iter().map(|server| server.node).collect();
-    let revision = session
-        .client
-        .standby_activate(&Activate::Planned { nodes })
-        .await?
-        .revision;
+    let planned = Activate::Planned { nodes };
+    let revision = if arguments.leave_data {
+        session
+            .client
+            .standby_activate_leaving_data(&planned)
+            .await?
+            .revision
+    } else {
+        session.client.standby_activate(&planned).await?.revision
+    };
+    if !arguments.leave_data
+        && let Err(failure) = data::wait_until_moved(session, &with_data).await
+    {
+        session.output.message(
+            "the sites have switched, but app data is still on the old site; keep that site running until you have moved the \
+             data with `onward app move`",
+        );
+        return Err(failure);
+    }
     session
         .output
         .message("the sites have switched; waiting until the new active site has all files");
@@ -238,6 +292,15 @@ async fn force(session: &mut Session<'_>, standby: &Standby, site: &[&Server], y
         lines.push(format!(
             "These standby servers do not respond, and may have newer data: {unreachable}. Make sure that none of them \
              was already activated."
+        ));
+    }
+    let local = session.client.clone().with_consistency(Consistency::Local);
+    if let Ok((_, apps)) = data_outside(&local, standby, site).await
+        && !apps.is_empty()
+    {
+        lines.push(format!(
+            "These apps store their data on the active site, and must be restored from backups: {}.",
+            data::describe(&apps)
         ));
     }
     session.output.message(&lines.join("\n"));

@@ -81,10 +81,17 @@ commands! {
         #[command(after_help = examples![
             "app restore shop",
             "app restore shop 12 --node 3 --yes",
+            "app restore shop --undo",
             "app restore shop-stage --from shop",
             "app restore shop --file shop-backup-12.tar.gz",
         ])]
         Restore(backups::Restore) => backups::restore,
+        /// Permanently delete a backup of an app's data
+        #[command(after_help = examples!["app delete-backup shop 4"])]
+        DeleteBackup(backups::Delete) => backups::delete,
+        /// List the copies of an app's data, switch to one, or delete one
+        #[command(subcommand, after_help = examples!["app data list shop", "app data use shop 3f9c21d7"])]
+        Data(super::data::Command) => super::data::run,
         /// Move an app and its data to another node
         #[command(after_help = examples!["app move shop 3"])]
         Move(backups::Move) => backups::move_to,
@@ -156,7 +163,7 @@ pub struct ListOf {
 pub struct Start {
     /// The name of the app
     app: String,
-    /// Start with an empty data directory on any node; use this if the node that holds the data is permanently lost
+    /// Start with an empty data directory on any node; use this if the data or its node is permanently lost
     #[arg(long)]
     without_data: bool,
 }
@@ -272,7 +279,7 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
             (None, _) => deleted,
             (_, Some(loss)) => format!("{deleted}; {loss}"),
             (Some(data), None) => format!(
-                "{deleted}; its data remains in {} on node {}; delete it when you no longer need it",
+                "{deleted}; its data remains in {} on node {}; see `onward app data list {app}`",
                 data.path, data.node
             ),
         }

@@ -46,7 +46,7 @@ pub(super) async fn download(session: &mut Session<'_>, arguments: Download) -> 
 /// The app's backup with this number, or its latest backup.
 pub(super) async fn find(session: &Session<'_>, app: &str, number: Option<u64>) -> Result<Backup> {
     let mut backups = session.client.app_backups(app).await?.value.backups.into_iter();
-    let found = backups.find(|backup| number.is_none_or(|number| backup.backup == number));
+    let found = backups.find(|backup| number.map_or(!backup.rejected, |number| backup.backup == number));
     found.ok_or_else(|| {
         Failure::Refused(match number {
             Some(number) => format!(

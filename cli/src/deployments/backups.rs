@@ -6,7 +6,7 @@ use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size
 use clap::Args;
 use onward_api_client::client::Consistency;
 use onward_api_client::wire::Stamped;
-use onward_api_client::wire::app_data::{self, Backups, Import};
+use onward_api_client::wire::app_data::{self, Backups, Import, RestoreStep};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -27,10 +27,10 @@ pub struct Restore {
     #[command(flatten)]
     options: RestoreOptions,
     /// Restore a backup of this other app
-    #[arg(long, value_name = "OTHER_APP")]
+    #[arg(long, value_name = "OTHER_APP", conflicts_with = "undo")]
     from: Option<String>,
     /// Restore a backup file that `onward app download` saved
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup", "undo"])]
     file: Option<PathBuf>,
 }
 
@@ -42,6 +42,21 @@ pub struct RestoreOptions {
     /// The node to restore to [default: the node that holds the data, or any node if that one is lost]
     #[arg(long, value_name = "ID")]
     node: Option<u64>,
+    /// Return to the data from before the last restore, or cancel the restore in progress
+    #[arg(long, conflicts_with_all = ["backup", "node"])]
+    undo: bool,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
+}
+
+/// Arguments of `app delete-backup`.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The name of the app
+    app: String,
+    /// The backup number
+    backup: u64,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -68,7 +83,7 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
         ));
     }
     session.output.show(&found, |found| {
-        let mut table = Table::new(&["BACKUP", "CREATED", "SIZE", "METHOD", "NODE"], &[]);
+        let mut table = Table::new(&["BACKUP", "CREATED", "SIZE", "METHOD", "NODE", "NOTE"], &[]);
         for backup in &found.value.backups {
             table.push(vec![
                 Cell::from(backup.backup),
@@ -80,15 +95,25 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
                     "file copy"
                 }),
                 Cell::from(backup.node),
+                Cell::maybe(if backup.rejected {
+                    Some("upload whose restore failed or was undone")
+                } else {
+                    backup.protected.then_some("last backup of replaced data")
+                }),
             ]);
         }
         table
     })
 }
 
+/// Takes a backup, which is the first in the result.
+pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped<Backups>> {
+    let asked = session.client.app_back_up(app).await?;
+    follow(session, app, asked.revision).await
+}
+
 pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> Result {
-    let asked = session.client.app_back_up(&app).await?;
-    let done = follow(session, &app, asked.revision).await?;
+    let done = take(session, &app).await?;
     session
         .output
         .done(&done, |done| match done.value.backups.first() {
@@ -99,6 +124,16 @@ pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> 
             ),
             None => format!("{app}: no backups are stored"),
         })
+}
+
+pub(super) async fn delete(session: &mut Session<'_>, Delete { app, backup, yes }: Delete) -> Result {
+    session
+        .output
+        .confirm(&format!("permanently delete backup {backup} of app {app}"), yes)?;
+    let done = session.client.app_backup_delete(&app, backup).await?;
+    session
+        .output
+        .done(&done, |_| format!("{app}: backup {backup} deleted"))
 }
 
 pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Result {
@@ -117,7 +152,6 @@ pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Re
 
 async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options: RestoreOptions) -> Result {
     let by_command = backup_files::is_by_command(file)?;
-    let before = session.client.app_get(app).await?.value.data;
     let what = format!("stop app {app} and replace its data with {}", file.display());
     session.output.confirm(&what, options.yes)?;
     let import = Import {
@@ -126,7 +160,7 @@ async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options
         ..Import::default()
     };
     let revision = backup_files::import(session, app, file, import).await?;
-    arrive(session, app, revision, before).await
+    arrive(session, app, revision).await
 }
 
 async fn restore_other(
@@ -135,7 +169,6 @@ async fn restore_other(
     from: String,
     options: RestoreOptions,
 ) -> Result {
-    let before = session.client.app_get(app).await?.value.data;
     let backup = backup_files::find(session, &from, options.backup).await?;
     let what = format!(
         "stop app {app} and replace its data with backup {} of app {from} from {}",
@@ -150,55 +183,98 @@ async fn restore_other(
         ..Import::default()
     };
     let requested = session.client.app_backup_import(app, &import).await?;
-    arrive(session, app, requested.revision, before).await
+    arrive(session, app, requested.revision).await
 }
 
 /// Restores one of the app's own backups.
 pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
-    let RestoreOptions { backup, node, yes } = options;
-    let kept = session.client.app_backups(&app).await?.value.backups;
+    let RestoreOptions {
+        backup,
+        node,
+        undo,
+        yes,
+    } = options;
+    if undo {
+        return undo_restore(session, &app, yes).await;
+    }
+    let kept = session.client.app_backups(&app).await?.value;
+    let backup = backup.or(kept.default_backup);
     let chosen = kept
+        .backups
         .iter()
         .find(|it| backup.is_none_or(|number| it.backup == number));
     if let Some(it) = chosen {
         let what = format!(
-            "stop app {app} and replace its data with backup {} from {}",
+            "replace the data of app {app} with backup {} from {}",
             it.backup,
             exact(it.made_at)
         );
         session.output.confirm(&what, yes)?;
     }
     let backup = chosen.map(|it| it.backup).or(backup);
-    let before = session.client.app_get(&app).await?.value.data;
     let asked = session
         .client
         .app_data_restore(&app, &app_data::Restore { backup, node })
         .await?;
-    arrive(session, &app, asked.revision, before).await
+    arrive(session, &app, asked.revision).await
 }
 
 pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node }: Move) -> Result {
-    let before = session.client.app_get(&app).await?.value.data;
     let asked = session.client.app_data_move(&app, node).await?;
-    arrive(session, &app, asked.revision, before).await
+    arrive(session, &app, asked.revision).await
 }
 
-/// Follows a restore or a move, and says where the data are, and where those of before.
-async fn arrive(session: &mut Session<'_>, app: &str, asked: u64, before: Option<app_data::Data>) -> Result {
-    follow(session, app, asked).await?;
+async fn undo_restore(session: &mut Session<'_>, app: &str, yes: bool) -> Result {
+    let before = session.client.app_backups(app).await?.value;
+    let is_canceled = before.restoring.is_some() || before.awaits_start;
+    if is_canceled {
+        session
+            .output
+            .confirm(&format!("cancel the restore or move of app {app}"), yes)?;
+    } else if before.can_undo {
+        session.output.confirm(
+            &format!("return app {app} to its data from before the last restore"),
+            yes,
+        )?;
+    }
+    let requested = session.client.app_data_undo(app).await?;
+    if !is_canceled {
+        return arrive(session, app, requested.revision).await;
+    }
+    let found = wait(session, app, requested.revision).await?;
+    if found.value.failure.is_none() {
+        return Err(Failure::Refused(format!(
+            "the restore of app `{app}` finished before it could be canceled; run this command again to undo it"
+        )));
+    }
+    session.output.done(&found, |_| {
+        format!("{app}: canceled; the app keeps its previous data")
+    })
+}
+
+/// Follows a restore or a move, and reports where the new and the previous data are.
+pub(super) async fn arrive(session: &mut Session<'_>, app: &str, asked: u64) -> Result {
+    let backups = follow(session, app, asked).await?.value;
     let found = session.client.app_get(app).await?;
     session.output.done(&found, |found| {
+        let undo = format!("; to return to it, run `onward app restore {app} --undo`");
+        if let Some(saved) = backups.undo_backup {
+            return format!("{app}: the database is restored; its previous data was saved as backup {saved}{undo}");
+        }
         let Some(data) = &found.value.data else {
-            return format!("{app}: the app has no data");
+            return format!("{app}: the app has no data directory");
         };
-        let left = before.map_or(String::new(), |before| match before.node == data.node {
-            true => format!("; the previous data was saved as {}.before-*", before.path),
-            false => format!(
-                "; the old directory {} remains on node {} until you delete it",
-                before.path, before.node
-            ),
-        });
-        format!("{app}: data is now in {} on node {}{left}", data.path, data.node)
+        let mut text = format!("{app}: data is now in {} on node {}", data.path, data.node);
+        if backups.awaits_start {
+            text += "\nthe app is not running, so the dump is not loaded yet; if it fails to load when the app starts, the \
+                 app returns to its previous data";
+        } else if !found.value.running {
+            text += "\nthe app is stopped, so Onward has not checked that it starts on this data";
+        }
+        if backups.can_undo && !backups.awaits_start {
+            text += &format!("\nthe previous data is kept as a copy{undo}");
+        }
+        text + &format!("\nlist all copies with `onward app data list {app}`")
     })
 }
 
@@ -208,17 +284,37 @@ fn step(backups: &Backups) -> Option<String> {
         return backups.backing_up.then(|| "backup in progress".to_owned());
     };
     Some(match (restoring.backup, restoring.node) {
+        _ if restoring.step == Some(RestoreStep::Reverting) => "returning to the previous data".to_owned(),
+        _ if restoring.step == Some(RestoreStep::Switching) => "switching to the new data".to_owned(),
+        (_, Some(node)) if restoring.loaded => format!("starting the app on node {node}"),
+        (Some(backup), _) if restoring.step == Some(RestoreStep::Loading) => {
+            format!("loading backup {backup}")
+        }
+        (Some(_), _) if restoring.step == Some(RestoreStep::Saving) => {
+            "backing up the present data".to_owned()
+        }
         (None, _) => "stopping the app and copying its data".to_owned(),
         (_, None) => "stopping the app and selecting a node".to_owned(),
-        (_, Some(node)) if restoring.loaded => format!("starting the app on node {node}"),
         (Some(backup), Some(node)) => {
             format!("restoring backup {backup} on node {node} once the app has stopped")
         }
     })
 }
 
-/// Says each step until nothing is under way; that goes on without this command.
+/// As [`wait`], and fails if the operation has failed.
 async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
+    let found = wait(session, app, asked).await?;
+    match &found.value.failure {
+        Some(failure) => Err(Failure::Refused(format!(
+            "the requested operation on the data of app `{app}` did not succeed: {}",
+            with_quoted(failure)
+        ))),
+        None => Ok(found),
+    }
+}
+
+/// Prints each step until the operation has ended. It continues without this command.
+async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
     let client = session
         .client
         .clone()
@@ -227,19 +323,16 @@ async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stam
     loop {
         let found = client.app_backups(app).await?;
         let Some(step) = step(&found.value) else {
-            return match &found.value.failure {
-                Some(failure) => Err(Failure::Refused(format!(
-                    "the requested operation on the data of app `{app}` did not succeed: {}",
-                    with_quoted(failure)
-                ))),
-                None => Ok(found),
-            };
+            return Ok(found);
         };
         if said.as_ref() != Some(&step) {
             session.output.message(&format!("{app}: {step}"));
             said = Some(step);
         }
-        if found.value.restoring.is_some_and(|restoring| restoring.loaded)
+        if found
+            .value
+            .restoring
+            .is_some_and(|restoring| restoring.loaded && restoring.step.is_none())
             && let Some(number) = client.app_get(app).await?.value.serving.rollout
             && let Some(reason) = client.rollout_get(app, number).await?.value.reason
         {

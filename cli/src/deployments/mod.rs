@@ -5,6 +5,7 @@ pub(crate) mod app;
 mod backup_files;
 mod backups;
 mod create;
+mod data;
 mod declare;
 pub(crate) mod deploy;
 mod deploy_table;

@@ -42,9 +42,15 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
     };
     let Some(name) = spec.archive else {
         let source = spec.source.repository;
+        // An app in a hosted repository starts with settings that only apply to git.
+        let unset = if source.starts_with("onward:") {
+            " --unset push --unset previews"
+        } else {
+            ""
+        };
         return Err(Failure::usage(format!(
             "cannot deploy a directory: the source of app {app} is {source}; to switch to uploads, run \
-             `onward app set {app} --archive {app}.tar.gz`"
+             `onward app set {app} --archive {app}.tar.gz{unset}`"
         )));
     };
     if folder.is_file() {

@@ -316,6 +316,7 @@ impl Restoring<'_> {
             settling.land(command)?;
         }
         let adapted = settling.adapt()?;
+        settling.end_invitations()?;
         let apps_stopped = if options.drill { settling.stop_apps()? } else { 0 };
         let node = PeerNode {
             peer: options.peer_address.clone(),

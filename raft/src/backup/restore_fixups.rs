@@ -5,11 +5,11 @@ use super::restore::{RestoreError, unwritable};
 use crate::state::database::{Batch, StateDisk};
 use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
 use onward_statemachine::deployments::instances::{self, Ending};
-use onward_statemachine::deployments::{agents, apps, pools, releases};
+use onward_statemachine::deployments::{agents, apps, data, pools, releases};
 use onward_statemachine::services::catalog;
 use onward_statemachine::{
     Actor, Changes, Command, CommandId, Envelope, Fault, Millis, NodeId, Outcome, Reply, Revision, Txn,
-    apply, system,
+    access, apply, system,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -98,6 +98,7 @@ impl<'a> Settling<'a> {
         let instances_ended = self.end_instances()?;
         self.lose_agents()?;
         self.pause_pools()?;
+        self.interrupt_data()?;
         self.advance_numbers()?;
         Ok(Adapted {
             instances_ended,
@@ -226,6 +227,27 @@ impl<'a> Settling<'a> {
         let pause = |pool: pools::Pool| Command::Pools(pools::Command::Pause { name: pool.spec.name });
         let commands = Vec::from_iter(self.disk.read(pools::list)?.into_iter().map(pause));
         self.land_all(&commands)
+    }
+
+    /// The former cluster may have finished the restores and moves of app data that were in progress.
+    fn interrupt_data(&mut self) -> Result<usize, RestoreError> {
+        if self.disk.read(system::gate)?.feature_level < data::DIRECTORIES_FEATURE_LEVEL {
+            return Ok(0);
+        }
+        self.land_all(&self.disk.read(data::interruptions)?)
+    }
+
+    /// The invitations in a backup may have been used or revoked since.
+    pub(super) fn end_invitations(&mut self) -> Result<usize, RestoreError> {
+        let servers = self.disk.read(|view| access::open_invitations(view, self.now))?;
+        let agents = self.disk.read(|view| agents::open_invitations(view, self.now))?;
+        let servers = servers
+            .iter()
+            .map(|it| Command::Access(access::Command::RevokeInvitation { hash: it.hash }));
+        let agents = agents
+            .iter()
+            .map(|it| Command::Agents(agents::Command::Revoke { token: it.hash }));
+        self.land_all(&Vec::from_iter(servers.chain(agents)))
     }
 
     pub(super) fn stop_apps(&mut self) -> Result<usize, RestoreError> {

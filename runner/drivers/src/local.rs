@@ -6,6 +6,7 @@ use crate::{Activity, Connections, DriverError, Handle, InstanceId, Paused, Stat
 use futures::stream::{self, BoxStream, StreamExt};
 use nix::sys::signal::Signal;
 use onward_node::{Piece, Start};
+use onward_runner_host::data::Store;
 use onward_runner_host::files::remove_tree;
 use onward_runner_host::logs::{LOG_BYTES_MAX, read_piece, rotate};
 use onward_runner_host::sockets::{Network, Sockets};
@@ -38,16 +39,29 @@ pub(crate) fn logs(instances: &Path, id: &InstanceId, start: Start) -> BoxStream
     pieces.boxed()
 }
 
+fn append_to_log(instances: &Path, id: &InstanceId, text: &str) {
+    let file = File::options().append(true).open(log_file(instances, id));
+    if let Err(error) = file.and_then(|mut file| file.write_all(text.as_bytes())) {
+        tracing::debug!(%error, "cannot append to an instance's log");
+    }
+}
+
 pub(crate) async fn append_log(instances: &Path, id: &InstanceId, text: &str) {
-    let log = log_file(instances, id);
-    let text = text.to_owned();
-    blocking(move || {
-        let file = File::options().append(true).open(log);
-        if let Err(error) = file.and_then(|mut file| file.write_all(text.as_bytes())) {
-            tracing::debug!(%error, "cannot append to an instance's log");
-        }
-    })
-    .await;
+    let (instances, id, text) = (instances.to_owned(), id.clone(), text.to_owned());
+    blocking(move || append_to_log(&instances, &id, &text)).await;
+}
+
+/// Keeps the databases in the directory of an ended instance, and notes that in its log.
+pub(crate) fn save_databases(store: &Store, instances: &Path, id: &InstanceId) -> io::Result<()> {
+    for path in store.save_databases(id, &id.home(instances))? {
+        let warning = format!(
+            "onward: warning: the replica wrote a database outside of $DATA_DIR, so the next replica starts without \
+             it; it is kept for a week as {}\n",
+            path.display()
+        );
+        append_to_log(instances, id, &warning);
+    }
+    Ok(())
 }
 
 pub(crate) async fn rotate_logs(instances: &Path, ids: Vec<InstanceId>) {

@@ -5,6 +5,7 @@
 //!
 //! The folder is the app's, which may put links in the way at any time: none is followed.
 
+use crate::data::is_marker;
 use crate::limits::{DiskGuard, RESERVE_BYTES, check_depth};
 use flate2::Compression;
 use flate2::read::GzDecoder;
@@ -112,13 +113,27 @@ pub fn unpack(archive: &Path, folder: &Path, is_uploaded: bool) -> io::Result<()
             archive.set_mask(0o6000);
         }
         archive.set_preserve_ownerships(with_owners);
-        archive.unpack(folder)
+        archive.unpack(folder)?;
+        // The checksum is at the very end, after the padding of the tar format.
+        io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
     };
     match unpack(true) {
         Err(error) if error.kind() == io::ErrorKind::PermissionDenied => unpack(false)?,
         unpacked => unpacked?,
     }
     Ok(nix::unistd::syncfs(File::open(folder)?)?)
+}
+
+/// Copies one file of an archive.
+pub fn extract(archive: &Path, name: &Path, to: &mut File) -> io::Result<()> {
+    let mut archive = tar::Archive::new(GzDecoder::new(File::open(archive)?));
+    for entry in archive.entries()? {
+        let mut entry = entry?;
+        if entry.path()? == name {
+            return io::copy(&mut entry, to).map(drop);
+        }
+    }
+    Err(io::Error::other(format!("the archive has no {}", name.display())))
 }
 
 fn open(path: &Path) -> io::Result<File> {
@@ -140,7 +155,7 @@ fn walk(
     let here = PathBuf::from(format!("/proc/self/fd/{}", folder.as_raw_fd()));
     let names = fs::read_dir(&here)?.map(|entry| Ok(entry?.file_name()));
     for name in names.collect::<io::Result<BTreeSet<_>>>()? {
-        if only.is_some_and(|only| only != name) {
+        if only.is_some_and(|only| only != name) || (above == Path::new("") && is_marker(&name)) {
             continue;
         }
         let (path, place) = (above.join(&name), here.join(&name));

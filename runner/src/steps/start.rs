@@ -49,9 +49,6 @@ impl Starter {
     }
 
     pub(super) async fn program(&self, Replica { id, app, .. }: Replica<'_>) -> Result<Program, Failure> {
-        if let Some(reason) = self.data.missing(&id.app) {
-            return Err(Failure::transient(reason));
-        }
         let Some(assigned) = app.releases.get(&id.release) else {
             return Err(Failure::release_gone(id.release));
         };

@@ -149,6 +149,10 @@ impl Calls {
             Request::BackupQuota { app, app_quota } => {
                 respond(stream, link.backup_quota(app, app_quota).await).await
             }
+            Request::DataRecords {
+                apps,
+                is_linearizable,
+            } => respond(stream, link.data_records(apps, is_linearizable).await).await,
             Request::Repository(app) => respond(stream, self.repository(&app)).await,
             Request::Login { kind, url } => respond(stream, self.login(kind, &url).await).await,
             Request::Download(digest) => self.download(digest, stream).await,

@@ -4,6 +4,7 @@ use onward_runner::{
     AssignedApp, AssignedRelease, Assignment, DataLocation, DataTask, InstanceReport, Report,
 };
 use onward_statemachine::deployments::apps::{Env, EnvValue, Name, Source, Spec};
+use onward_statemachine::deployments::data::REPORTED_MAX;
 use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
 use std::collections::BTreeSet;
@@ -169,7 +170,11 @@ impl Permissions {
             Report::BackupStarted { app } | Report::BackupTaken { app, .. } => {
                 matches!(task(app), Some(DataTask::Backup { .. }))
             }
-            Report::BackupRestored { app, .. } => matches!(task(app), Some(DataTask::Restore { .. })),
+            Report::BackupRestored { app, .. } | Report::BackupUnpacked { app, .. } => {
+                matches!(task(app), Some(DataTask::Restore { .. }))
+            }
+            // The report claims nothing, and only a user can switch to one of its directories.
+            Report::DataDirectories { directories, .. } => directories.len() <= REPORTED_MAX,
             Report::DataTaskFailed { app, .. } => task(app).is_some(),
         }
     }

@@ -50,7 +50,7 @@ pub enum Refusal {
     )]
     Drill,
     #[error(
-        "{id} is on an external server, and its credentials are withheld because this cluster is a restore \
+        "the credentials of the external server that has {id} are withheld because this cluster is a restore \
          drill; if the original cluster is shut down for good, run `onward recovery end-drill`"
     )]
     Withheld { id: addons::Id },

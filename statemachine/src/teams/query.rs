@@ -84,7 +84,8 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
                     return Ok(true);
                 }
             }
-            Ok(data::get(view, &app)?.is_some())
+            // Whoever owns the name can switch to these copies.
+            Ok(data::get(view, &app)?.is_some() || !data::directories(view, &app)?.copies.is_empty())
         }
         Owned::Secret => {
             // A rollback of these apps would be given the new value.

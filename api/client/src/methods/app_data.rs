@@ -2,16 +2,98 @@
 
 use super::files::Download;
 use crate::endpoints::{
-    APP_BACK_UP, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUPS, APP_DATA_GIVE_UP, APP_DATA_MOVE,
-    APP_DATA_RESTORE,
+    APP_BACK_UP, APP_BACKUP_DELETE, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUPS, APP_DATA_ACKNOWLEDGE,
+    APP_DATA_CHECKPOINT, APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP,
+    APP_DATA_MOVE, APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE, NODE_DATA,
+    NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
 };
 use crate::transport::{Answer, Call, Client, Done, Error};
-use crate::wire::app_data::{Backups, Import, Move, Restore};
+use crate::wire::app_data::{Backups, Checkpoint, Copies, Import, Move, NodeData, Restore};
+use crate::wire::members::{AdmittedMember, NewMember};
+use crate::wire::standby::Activate;
+
+fn leaving_data(call: Call) -> Call {
+    call.maybe("leave_data", Some("true"))
+}
 
 impl Client {
     /// Gives up the data that an app waits for, so that it runs without them.
     pub async fn app_data_give_up(&self, app: &str) -> Done {
         self.call(APP_DATA_GIVE_UP.with(&[&app])?).await
+    }
+
+    /// Lists all copies of an app's data.
+    pub async fn app_data_copies(&self, app: &str) -> Answer<Copies> {
+        self.read(APP_DATA_COPIES.with(&[&app])?).await
+    }
+
+    /// Starts to switch an app to another copy of its data.
+    pub async fn app_data_copy_use(&self, app: &str, copy: &str) -> Done {
+        self.call(APP_DATA_COPY_USE.with(&[&app, &copy])?).await
+    }
+
+    /// Tells the node that has a copy of an app's data to delete it.
+    pub async fn app_data_copy_delete(&self, app: &str, copy: &str) -> Done {
+        self.call(APP_DATA_COPY_DELETE.with(&[&app, &copy])?).await
+    }
+
+    /// Starts to return an app to its data from before the last restore, or cancels the restore in progress.
+    pub async fn app_data_undo(&self, app: &str) -> Done {
+        self.call(APP_DATA_UNDO.with(&[&app])?).await
+    }
+
+    /// Keeps a backup of data that the caller is about to overwrite, and lets an undo return to it.
+    pub async fn app_data_checkpoint(&self, app: &str, backup: Option<u64>) -> Done {
+        self.call(APP_DATA_CHECKPOINT.with(&[&app])?.json(&Checkpoint { backup }))
+            .await
+    }
+
+    /// Ends the alarms about an app's data that need no repair.
+    pub async fn app_data_acknowledge(&self, app: &str) -> Done {
+        self.call(APP_DATA_ACKNOWLEDGE.with(&[&app])?).await
+    }
+
+    /// Deletes a backup of an app's data.
+    pub async fn app_backup_delete(&self, app: &str, number: u64) -> Done {
+        self.call(APP_BACKUP_DELETE.with(&[&app, &number])?).await
+    }
+
+    /// Lists the app data that depends on a node.
+    pub async fn node_data(&self, node: u64) -> Answer<NodeData> {
+        self.read(NODE_DATA.with(&[&node])?).await
+    }
+
+    /// Drains a node, and starts to move its app data to other nodes.
+    pub async fn node_evacuate(&self, node: u64) -> Done {
+        self.call(NODE_EVACUATE.with(&[&node])?).await
+    }
+
+    /// As [`Client::node_remove`], even if the node has app data.
+    pub async fn node_remove_leaving_data(&self, node: u64) -> Done {
+        self.call(leaving_data(NODE_REMOVE.with(&[&node])?)).await
+    }
+
+    /// As [`Client::cluster_remove`], even if the member has app data.
+    pub async fn cluster_remove_leaving_data(&self, node: u64) -> Done {
+        self.call(leaving_data(CLUSTER_REMOVE.with(&[&node])?).one_at_a_time())
+            .await
+    }
+
+    /// As [`Client::cluster_replace`], even if the member has app data.
+    pub async fn cluster_replace_leaving_data(
+        &self,
+        gone: u64,
+        peer_address: &str,
+    ) -> Answer<AdmittedMember> {
+        let peer_address = peer_address.to_owned();
+        let call = leaving_data(CLUSTER_REPLACE.with(&[&gone])?).one_at_a_time();
+        self.call(call.json(&NewMember { peer_address })).await
+    }
+
+    /// As [`Client::standby_activate`], but app data stays on the servers of the old site.
+    pub async fn standby_activate_leaving_data(&self, activate: &Activate) -> Done {
+        self.call(leaving_data(STANDBY_ACTIVATE.call()).json(activate))
+            .await
     }
 
     /// Lists the backups of an app's data.

@@ -21,6 +21,13 @@ pub struct Addon {
     pub addon: String,
     /// The lifecycle state.
     pub state: AddonState,
+    /// The observed condition of an add-on whose state is `ready`: `healthy`, `starting`, `restoring`, `stopped`, `down`,
+    /// `degraded` (it runs, but has a problem such as a failed backup) or `unknown` (Onward does not monitor an external server).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health: Option<String>,
+    /// Why the add-on is `down` or `degraded`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub health_reason: Option<String>,
     /// Why the last attempt to create, repair or remove the add-on failed, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,

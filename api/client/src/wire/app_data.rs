@@ -33,12 +33,24 @@ pub struct GiveUp {
 pub struct Backups {
     /// The backups stored in the cluster, newest first.
     pub backups: Vec<Backup>,
+    /// The backup that a restore chooses by default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_backup: Option<u64>,
     /// Whether a backup is in progress.
     pub backing_up: bool,
     /// The restore or move that is in progress.
     pub restoring: Option<Restoring>,
     /// Why the last backup, restore or move failed, if it did.
     pub failure: Option<String>,
+    /// Whether the last restore can be undone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub can_undo: bool,
+    /// The backup that has the data from before the last import, or the last restore of an external database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub undo_backup: Option<u64>,
+    /// Whether a restored dump is loaded only when the stopped app starts. If that fails, the app returns to its previous data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub awaits_start: bool,
 }
 
 /// A backup of an app's data.
@@ -56,6 +68,12 @@ pub struct Backup {
     pub node: u64,
     /// When the backup finished.
     pub made_at: Time,
+    /// Whether this is the last backup of data that has since been replaced. `backup.keep` does not delete it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
+    /// Whether this is an uploaded backup whose restore failed or was undone. A restore does not choose it by default.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub rejected: bool,
 }
 
 /// A restore or move in progress.
@@ -69,6 +87,85 @@ pub struct Restoring {
     pub node: Option<u64>,
     /// Whether the data has reached the destination node and the app is starting.
     pub loaded: bool,
+    /// The current step. Omitted for a restore that cannot be reverted, because it involves an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<RestoreStep>,
+}
+
+/// A step of a restore, a move or a switch to another copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub enum RestoreStep {
+    /// The present data is being backed up.
+    Saving,
+    /// The backup is being unpacked into a new directory.
+    Unpacking,
+    /// The app stops, so that it can switch directories.
+    Switching,
+    /// The app starts on the new data.
+    Checking,
+    /// The app did not start, and returns to its previous data.
+    Reverting,
+    /// The backup is being loaded into an external database.
+    Loading,
+}
+
+/// All copies of an app's data that the nodes have reported.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppDataCopies)]
+pub struct Copies {
+    /// The current copy comes first, and then the others, most recently written first.
+    pub copies: Vec<DataCopy>,
+    /// The alarms about the app's data.
+    pub alarms: Vec<String>,
+}
+
+/// A directory with data of an app.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppDataCopy)]
+pub struct DataCopy {
+    /// The ID of the directory. Requests accept any unique prefix of at least four characters.
+    pub copy: String,
+    /// Rises whenever other data replaces the app's data. 0 if unknown.
+    pub generation: u64,
+    /// `current`, `superseded`, `unexpected`, `temporary` or `deleting`. The copy that should be current may also be `missing`
+    /// or `empty`.
+    pub state: String,
+    /// The ID of the node that has the directory.
+    pub node: u64,
+    /// The path on that node.
+    pub path: String,
+    /// The total size of its files in bytes, if known.
+    pub size: Option<u64>,
+    /// When a file in it was last modified, if known.
+    pub written_at: Option<Time>,
+}
+
+/// The app data that depends on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct NodeData {
+    /// The apps that would lose their data if the node were taken out of service.
+    pub apps: Vec<StrandedApp>,
+}
+
+/// An app whose data depends on a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct StrandedApp {
+    /// The app's name.
+    pub app: String,
+    /// Whether the app should be running.
+    pub running: bool,
+    /// When the latest backup of this data was taken, if there is one.
+    pub backed_up_at: Option<Time>,
+    /// Whether a move or a restore is requested or in progress.
+    pub moving: bool,
+    /// Why the last backup, restore or move failed, if it did.
+    pub failure: Option<String>,
 }
 
 /// Replaces an app's data with a backup.
@@ -76,10 +173,19 @@ pub struct Restoring {
 #[serde(deny_unknown_fields, default)]
 #[schema(as = RestoreAppData)]
 pub struct Restore {
-    /// The number of the backup to restore. Default: the newest backup.
+    /// The number of the backup to restore. Default: `default_backup` in the list of backups, normally the newest.
     pub backup: Option<u64>,
     /// The ID of the node to restore to. Default: the node that stores the data, or any node if that node is lost.
     pub node: Option<u64>,
+}
+
+/// Announces that the caller will overwrite an app's data in place, as an import into an add-on does.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[schema(as = AppDataCheckpoint)]
+pub struct Checkpoint {
+    /// A backup of the present data. Retention keeps it, and an undo restores it. Without one, there is nothing to undo.
+    pub backup: Option<u64>,
 }
 
 /// Moves an app and its data to another node.

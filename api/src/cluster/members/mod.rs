@@ -5,11 +5,12 @@
 
 mod convert;
 
+use crate::deployments::data::stranded::LeaveData;
 use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::problem::{self, FIELD_INVALID, PATH_INVALID, Problem, codes};
-use crate::server::request::{Call, Json, MaybeJson, Path};
+use crate::server::request::{Call, Json, MaybeJson, Params, Path};
 use crate::wire::members::{AdmittedMember, Leader, NewMember, Transfer};
 use convert::admitted_member;
 use onward_node::membership::{self, Change, ChangeError, Changed};
@@ -64,11 +65,11 @@ endpoints! {
 
     /// Replace a member, removing the old one when the new one becomes a voter
     CLUSTER_REPLACE => replace,
-        Only(Write, Cluster), logs_who, body<NewMember>, answer<AdmittedMember>;
+        Only(Write, Cluster), logs_who, query<LeaveData>, body<NewMember>, answer<AdmittedMember>;
 
     /// Remove a member permanently
     CLUSTER_REMOVE => remove,
-        Only(Write, Cluster), logs_who, done;
+        Only(Write, Cluster), logs_who, query<LeaveData>, done;
 
     /// Transfer leadership to another voter
     CLUSTER_TRANSFER => transfer,
@@ -79,8 +80,15 @@ async fn add(app: App, call: Call, Json(body): Json<NewMember>) -> Answer {
     admit(&app, &call, body, None).await
 }
 
-async fn replace(app: App, Path(node): Path<String>, call: Call, Json(body): Json<NewMember>) -> Answer {
+async fn replace(
+    app: App,
+    Path(node): Path<String>,
+    call: Call,
+    Params(leave): Params<LeaveData>,
+    Json(body): Json<NewMember>,
+) -> Answer {
     let gone = node_id(&node)?;
+    check_data(&app, gone, &leave).await?;
     admit(&app, &call, body, Some(gone)).await
 }
 
@@ -123,8 +131,26 @@ fn join_command(app: &App, admitted: &AdmittedMember) -> Option<String> {
     Some(command)
 }
 
-async fn remove(app: App, Path(node): Path<String>, call: Call) -> Answer {
+/// A request about a node that is not a member gets another refusal, or repeats one that has succeeded.
+async fn check_data(app: &App, node: NodeId, leave: &LeaveData) -> Result<(), Problem> {
+    if app
+        .dependencies
+        .cluster
+        .status()
+        .servers()
+        .any(|member| member.id == node)
+    {
+        leave.check(app, node).await?;
+    }
+    Ok(())
+}
+
+async fn remove(app: App, Path(node): Path<String>, call: Call, Params(leave): Params<LeaveData>) -> Answer {
     let id = node_id(&node)?;
+    check_data(&app, id, &leave).await?;
+    if !leave.is_set() {
+        super::standby::check_files_remain(&app, id).await?;
+    }
     make(&app, &call, Change::Remove { id }).await?;
     done(&app, &())
 }

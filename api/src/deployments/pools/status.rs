@@ -4,7 +4,7 @@ use super::convert::reason;
 use crate::convert::{Convert, time};
 use crate::wire::pools::{MACHINE_STATES, Machine, Pool};
 use onward_statemachine::deployments::pools::{self, Phase};
-use onward_statemachine::deployments::{agents, apps, data};
+use onward_statemachine::deployments::{agents, data};
 use onward_statemachine::{Fault, Millis, View};
 use std::collections::BTreeMap;
 
@@ -24,12 +24,11 @@ fn machine_state(view: &dyn View, row: &pools::Machine) -> Result<&'static str, 
 
 /// What a draining machine is waiting for.
 fn drain_obstacle(view: &dyn View, row: &pools::Machine) -> Result<String, Fault> {
-    for (app, _) in apps::list(view, None, usize::MAX)?.items {
-        if data::get(view, &app)?.is_some_and(|data| Some(data.node) == row.node) {
-            return Ok(format!(
-                "it stores the data of app `{app}`; move it with `onward app move`"
-            ));
-        }
+    if let Some(data) = data::stranded(view, &row.node.into_iter().collect())?.first() {
+        return Ok(format!(
+            "it stores the data of app `{}`; move it with `onward node drain {} --move-data`",
+            data.app, data.node
+        ));
     }
     Ok("its apps must move to other nodes, and its jobs must finish".to_owned())
 }

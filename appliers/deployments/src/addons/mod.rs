@@ -4,12 +4,14 @@
 //! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
 mod hook;
+mod load;
 mod operations;
 mod orphans;
 mod plan;
 mod service;
 mod variables;
 
+pub(crate) use load::interrupted;
 pub(crate) use operations::Operations;
 pub(crate) use orphans::Orphans;
 pub(crate) use variables::{Sources, readiness};

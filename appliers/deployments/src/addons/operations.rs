@@ -13,7 +13,7 @@ use onward_runner_host::hooks::{OUTPUT_BYTES_MAX, TIMEOUT};
 use onward_runner_host::logs::with_tail;
 use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
-use onward_statemachine::deployments::{apps, data, instances, nodes};
+use onward_statemachine::deployments::{agents, apps, data, instances, nodes};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Command, NodeId, Outcome, Refusal, Revision, files, secrets};
 use sha2::{Digest as _, Sha256};
@@ -32,6 +32,21 @@ pub(crate) struct Operations {
     pub(crate) agents: Option<Arc<dyn Agents>>,
     pub(crate) files: Arc<dyn Files>,
     pub(crate) store: Store,
+    /// A directory for large temporary files.
+    pub(crate) scratch: std::path::PathBuf,
+}
+
+/// How a hook has ended.
+pub(super) struct HookExit {
+    pub(super) status: i32,
+    output: Vec<u8>,
+    errors: Vec<u8>,
+}
+
+impl HookExit {
+    pub(super) fn describe(&self) -> String {
+        with_tail(&exit(self.status), &self.errors)
+    }
 }
 
 /// A task with the add-on's row at the time that it began.
@@ -50,6 +65,9 @@ impl Operations {
         let Some(row) = pass.read(|view| addons::get(view, &task.id)) else {
             return Ok(());
         };
+        if let (&Action::Load { saved }, Some(service)) = (&task.action, &row.service) {
+            return self.load(&pass, &service.app, saved).await;
+        }
         let operation = Operation {
             node: &self,
             pass: &pass,
@@ -76,10 +94,76 @@ impl Operations {
         tokio::time::sleep(Duration::from_millis(delay_ms)).await;
         Ok(())
     }
+
+    /// The connection to `node`, unless that is this server.
+    fn remote(&self, pass: &Pass, node: NodeId) -> Option<&dyn Agents> {
+        self.agents.as_deref().filter(|_| node != pass.status.node)
+    }
+
+    /// Runs the hook in the replica of a service app.
+    pub(super) async fn run_hook(
+        &self,
+        pass: &Pass,
+        app: &apps::Name,
+        verb: &str,
+        input: Option<std::fs::File>,
+    ) -> Result<HookExit, String> {
+        let found = pass.read(|view| {
+            let Some(active) = instances::serving(view, app)?.and_then(|mut serving| serving.active.pop())
+            else {
+                return Ok(None);
+            };
+            let row = instances::instance(view, app, active.release, active.ordinal)?;
+            Ok(row.map(|row| (active, row.created)))
+        });
+        let (active, created) = found.ok_or("the server is not running")?;
+        let command = AppCommand {
+            within: Within::Instance {
+                release: active.release,
+                ordinal: active.ordinal,
+                created,
+            },
+            app: app.clone(),
+            words: vec!["./hook".to_owned(), verb.to_owned()],
+            terminal: None,
+        };
+        let started = match self.remote(pass, active.node) {
+            Some(agents) => agents.exec(active.node, command).await,
+            None => self.runner.exec(command, None).await,
+        };
+        let mut running = started.map_err(|error| error.to_string())?;
+        let receive = async {
+            let mut output = Vec::new();
+            let mut errors = Vec::new();
+            while let Some(event) = running.output.next().await {
+                match event {
+                    CommandEvent::Output(bytes) => output.extend(bytes),
+                    CommandEvent::Errors(bytes) => errors.extend(bytes),
+                    CommandEvent::Ended(status) => {
+                        return Ok(HookExit {
+                            status,
+                            output,
+                            errors,
+                        });
+                    }
+                }
+                if output.len() as u64 > OUTPUT_BYTES_MAX {
+                    return Err(format!("it printed more than {OUTPUT_BYTES_MAX} bytes"));
+                }
+                errors.drain(..errors.len().saturating_sub(OUTPUT_BYTES_MAX as usize));
+            }
+            Err("the server stopped".to_owned())
+        };
+        // A hook whose output is not read stops reading its input.
+        tokio::select! {
+            exit = receive => exit,
+            Err(error) = super::load::send(input, &mut *running.input) => Err(error.to_string()),
+        }
+    }
 }
 
 /// A refusal is an error, so that the task is not repeated without a delay.
-async fn propose(pass: &Pass, command: Command) -> Result<(), CallError> {
+pub(super) async fn propose(pass: &Pass, command: Command) -> Result<(), CallError> {
     match pass.propose(command).await? {
         Outcome::Accepted { .. } => Ok(()),
         Outcome::Refused { refusal, .. } => Err(CallError::transient(refusal)),
@@ -104,6 +188,23 @@ impl Operation<'_> {
                 ];
                 if self.pass.read(|view| data::get(view, &service.app)).is_some() {
                     commands.push(give_up(&service.app));
+                }
+                // Moves and restores may have left copies on other nodes.
+                for copy in self
+                    .pass
+                    .read(|view| data::directories(view, &service.app))
+                    .copies
+                {
+                    let is_member = self.pass.status.servers().any(|it| it.id == copy.node);
+                    let has_left =
+                        !is_member && self.pass.read(|view| agents::get(view, copy.node)).is_none();
+                    commands.push(
+                        data::DirectoryCommand::Delete {
+                            id: copy.id(),
+                            has_left,
+                        }
+                        .on(&service.app),
+                    );
                 }
                 commands
             }
@@ -152,17 +253,9 @@ impl Operation<'_> {
         })
     }
 
-    /// The connection to `node`, unless that is this server.
-    fn remote(&self, node: NodeId) -> Option<&dyn Agents> {
-        self.node
-            .agents
-            .as_deref()
-            .filter(|_| node != self.pass.status.node)
-    }
-
     async fn delete_data(&self, app: apps::Name) -> Result<(), CallError> {
         if let Some(data) = self.pass.read(|view| data::get(view, &app))
-            && let Some(agents) = self.remote(data.node)
+            && let Some(agents) = self.node.remote(self.pass, data.node)
         {
             return agents.delete_data(data.node, app).await;
         }
@@ -357,46 +450,14 @@ impl Operation<'_> {
     }
 
     async fn ensure_in_instance(&self, service: &Service) -> Result<String, String> {
-        let app = service.app.clone();
-        let found = self.pass.read(|view| {
-            let Some(active) = instances::serving(view, &app)?.and_then(|mut serving| serving.active.pop())
-            else {
-                return Ok(None);
-            };
-            let row = instances::instance(view, &app, active.release, active.ordinal)?;
-            Ok(row.map(|row| (active, row.created)))
-        });
-        let (active, created) = found.ok_or("the server is not running")?;
-        let command = AppCommand {
-            within: Within::Instance {
-                release: active.release,
-                ordinal: active.ordinal,
-                created,
-            },
-            app,
-            words: vec!["./hook".to_owned(), "ensure".to_owned()],
-            terminal: None,
-        };
-        let started = match self.remote(active.node) {
-            Some(agents) => agents.exec(active.node, command).await,
-            None => self.node.runner.exec(command, None).await,
-        };
-        let mut running = started.map_err(|error| error.to_string())?;
-        drop(running.input);
-        let mut output = Vec::new();
-        let mut errors = Vec::new();
-        while let Some(event) = running.output.next().await {
-            match event {
-                CommandEvent::Output(bytes) => output.extend(bytes),
-                CommandEvent::Errors(bytes) => errors.extend(bytes),
-                CommandEvent::Ended(0) => return Ok(String::from_utf8_lossy(&output).into_owned()),
-                CommandEvent::Ended(status) => return Err(with_tail(&exit(status), &errors)),
-            }
-            if (output.len() + errors.len()) as u64 > OUTPUT_BYTES_MAX {
-                return Err(format!("it printed more than {OUTPUT_BYTES_MAX} bytes"));
-            }
+        let exit = self
+            .node
+            .run_hook(self.pass, &service.app, "ensure", None)
+            .await?;
+        if exit.status != 0 {
+            return Err(exit.describe());
         }
-        Err("the server stopped".to_owned())
+        Ok(String::from_utf8_lossy(&exit.output).into_owned())
     }
 }
 

@@ -32,6 +32,8 @@ struct Entry {
     has_password: bool,
     service_app: Option<ServiceApp>,
     data: Option<Data>,
+    /// The backup of an external database's present data, while a restore into it is due.
+    saved: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -122,12 +124,18 @@ impl Entry {
             has_password: false,
             service_app: None,
             data: None,
+            saved: None,
         };
         if let Some(service) = &entry.row.service {
             entry.has_password =
                 secrets::get(view, &service.secret())?.is_some_and(|secret| !secret.sealed.is_empty());
             entry.service_app = ServiceApp::read(view, &service.app, entry.row.requested)?;
             entry.data = data::get(view, &service.app)?;
+            if let Some(data::Operation::Load { saved, .. }) =
+                data::directories(view, &service.app)?.operation
+            {
+                entry.saved = saved;
+            }
         }
         Ok(entry)
     }
@@ -181,6 +189,10 @@ pub(super) enum Action {
     Ensure(Option<Revision>),
     /// Let the service app of an external server start on another node. It has no data of its own.
     ReleaseService,
+    /// Restore a backup into an external database, whose present data is in backup `saved`.
+    Load {
+        saved: u64,
+    },
     Remove,
     /// Run `remove` on an external server.
     Drop,
@@ -195,6 +207,7 @@ impl fmt::Display for Task {
             Action::Remove | Action::Drop | Action::DeleteService | Action::DeleteData | Action::Forget => {
                 "removing"
             }
+            Action::Load { .. } => "restoring",
             _ => "preparing",
         };
         write!(f, "{verb} {}", self.id)
@@ -229,6 +242,9 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
         return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
     }
     let active = entry.service_app.as_ref()?.active.as_ref()?;
+    if let Some(saved) = entry.saved {
+        return acts_for(active.node).then_some(Action::Load { saved });
+    }
     let is_ensured = entry.row.state
         == State::Ready {
             instance: active.since,
@@ -278,7 +294,8 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
             .is_none()
             .then(|| Action::ReportFailure(reason.clone()));
     }
-    let is_stranded = service.is_external() && entry.data.as_ref()?.waiting_since.is_some();
+    let is_stranded =
+        service.is_external() && entry.saved.is_none() && entry.data.as_ref()?.waiting_since.is_some();
     is_stranded.then_some(Action::ReleaseService)
 }
 
@@ -315,6 +332,7 @@ mod tests {
                 ..ServiceApp::default()
             }),
             data: None,
+            saved: None,
         }
     }
 

@@ -7,6 +7,7 @@ use onward_runner_host::cgroups::Limits;
 use onward_runner_host::team_users::Team;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds::{self, Inputs};
+use onward_statemachine::deployments::data::Operation;
 use onward_statemachine::deployments::instances::{
     self, Active, Instance, Kind, Rollout, RolloutNumber, State, Step,
 };
@@ -103,6 +104,9 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
             .find(|active| active.node == node)
             .map(|active| active.ordinal);
         return Some((node, DataTask::Backup { requested, instance }));
+    }
+    if !matches!(app.directories.operation, None | Some(Operation::Unpack { .. })) {
+        return None;
     }
     let restoring = app
         .backups

@@ -17,7 +17,7 @@ use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::POLL_INTERVAL;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::{builds, releases};
+use onward_statemachine::deployments::{builds, data, releases};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system};
 use std::collections::BTreeMap;
@@ -239,6 +239,27 @@ impl Link for ReplicaLink {
             Ok(self
                 .reader
                 .read(|view| queries::backup_quota(view, &app, app_quota)))
+        })
+    }
+
+    fn data_records(
+        &self,
+        apps: Option<Vec<Name>>,
+        is_linearizable: bool,
+    ) -> Call<'_, BTreeMap<Name, data::NodeRecord>> {
+        let read = move |view: &dyn View| {
+            let apps = match apps {
+                Some(apps) => apps,
+                None => Vec::from_iter(data::apps_on(view, self.node)?),
+            };
+            let record = |app: Name| data::node_record(view, &app, self.node).map(|record| (app, record));
+            apps.into_iter().map(record).collect()
+        };
+        Box::pin(async move {
+            if is_linearizable {
+                return self.read_confirmed(read).await;
+            }
+            Ok(self.reader.read(|view| read(view)))
         })
     }
 }

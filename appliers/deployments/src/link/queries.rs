@@ -54,7 +54,14 @@ pub(super) fn backup_quota(
     let files_quota = files_quota(view)?;
     let keep = apps::get(view, app)?.map_or(1, |row| row.spec.backup.keep);
     let backups = data::backups(view, app)?.kept;
-    let retained = backups.iter().rev().take(keep.saturating_sub(1) as usize);
+    let final_backups = data::directories(view, app)?.final_backups;
+    let (protected, others): (Vec<_>, Vec<_>) =
+        backups.iter().partition(|it| final_backups.contains(&it.number));
+    let retained = others
+        .into_iter()
+        .rev()
+        .take(keep.saturating_sub(1) as usize)
+        .chain(protected);
     Ok(BackupQuota {
         files_quota,
         files_bytes: files::total(view)?.bytes,

@@ -3,7 +3,7 @@
 use super::queries::files_quota;
 use onward_runner::{Report, StepId};
 use onward_statemachine::deployments::apps::{self, Findings, Name};
-use onward_statemachine::deployments::data::{self, BackupCommand};
+use onward_statemachine::deployments::data::{self, BackupCommand, DirectoryCommand};
 use onward_statemachine::deployments::instances::{self, Fence};
 use onward_statemachine::deployments::{builds, jobs, nodes, releases};
 use onward_statemachine::{Command, Fault, NodeId, View, files, system};
@@ -128,6 +128,21 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             path,
         }),
         Report::DataGone { app, store } => Command::AppData(data::Command::Gone { app, store }),
+        Report::DataDirectories {
+            app,
+            store,
+            directories,
+        } => DirectoryCommand::Report {
+            store,
+            node,
+            directories,
+        }
+        .on(&app),
+        Report::BackupUnpacked {
+            app,
+            requested: since,
+            id,
+        } => DirectoryCommand::Unpacked { since, node, id }.on(&app),
         Report::BackupStarted { app } => return release_expired_backups(view, &app),
         Report::BackupTaken {
             app,

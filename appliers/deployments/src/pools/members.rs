@@ -2,10 +2,10 @@
 
 use crate::desired::{Desired, Nodes};
 use onward_statemachine::deployments::agents::{self, Agent};
-use onward_statemachine::deployments::nodes;
 use onward_statemachine::deployments::pools::{
     self, Cause, Machine, MachineProfile, Machines, Phase, Pool, Step,
 };
+use onward_statemachine::deployments::{data, nodes};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Command, Millis, NodeId};
 use std::collections::BTreeMap;
@@ -61,8 +61,9 @@ impl<'a> Site<'a> {
             for node in nodes {
                 workloads.entry(node).or_default().tasks += 1;
             }
-            if let Some(home) = app.home() {
-                workloads.entry(home).or_default().has_data = true;
+            let data = app.data.as_ref().filter(|_| !app.is_external);
+            for node in data::needed_nodes(data, &app.directories, &app.backups) {
+                workloads.entry(node).or_default().has_data = true;
             }
             if app
                 .rollout

@@ -1,6 +1,6 @@
 //! When a node counts as lost.
 
-use onward_node::{ClusterStatus, Live};
+use onward_node::{ClusterStatus, Live, Member};
 use onward_statemachine::NodeId;
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -39,17 +39,18 @@ impl LostAfter {
     }
 }
 
-/// How long each member has been silent. A leader has not heard from anyone before it led.
+/// How long another server has not responded. A leader has not heard from anyone before it led.
+pub(super) fn silent_ms(member: &Member, leads_ms: u64) -> u64 {
+    member.last_contact_ms.map_or(leads_ms, |ms| ms.min(leads_ms))
+}
+
+/// How long each member has not responded.
 pub(crate) fn contacts(status: &ClusterStatus, leads_ms: u64) -> BTreeMap<NodeId, u64> {
-    let members = status.members.iter().map(|member| {
-        let silent_ms = match member.last_contact_ms {
-            _ if member.id == status.node => 0,
-            Some(ms) => ms.min(leads_ms),
-            None => leads_ms,
-        };
-        (member.id, silent_ms)
-    });
-    members.collect()
+    let contact = |member: &Member| {
+        let is_own = member.id == status.node;
+        (member.id, if is_own { 0 } else { silent_ms(member, leads_ms) })
+    };
+    status.members.iter().map(contact).collect()
 }
 
 #[cfg(test)]

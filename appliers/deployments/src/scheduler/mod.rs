@@ -1,7 +1,7 @@
 //! The scheduler: the leader decides what runs where. It never touches a machine.
 
-mod backups;
 mod builders;
+mod data;
 mod liveness;
 mod placement;
 mod plan;
@@ -27,7 +27,7 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::State;
 use onward_statemachine::deployments::pools;
 use onward_statemachine::machines::registry::Selector;
-use onward_statemachine::{NodeId, Revision, codec};
+use onward_statemachine::{NodeId, Revision, codec, standby};
 use plan::Observed;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -73,6 +73,7 @@ fn still_settled(
     if !Arc::ptr_eq(&old.nodes, &new.nodes)
         || nodes(before) != nodes(now)
         || before.unresponsive != now.unresponsive
+        || before.observers != now.observers
     {
         return BTreeSet::new();
     }
@@ -120,12 +121,27 @@ impl Scheduler {
         self.draining = draining
             .map(|(id, _)| (id.clone(), *self.draining.get(id).unwrap_or(&now)))
             .collect();
-        let mut contacts = contacts(&pass.status, pass.led_for.unwrap_or_default().as_millis() as u64);
+        let leads_ms = pass.led_for.unwrap_or_default().as_millis() as u64;
+        let mut contacts = contacts(&pass.status, leads_ms);
+        // A former voter still runs apps and stores their data, until they have moved.
+        contacts.extend(
+            pass.status
+                .observers
+                .iter()
+                .map(|it| (it.id, liveness::silent_ms(it, leads_ms))),
+        );
         // The log says which agents are lost, so a new leader neither gives up nor revives any.
         let ready = desired.nodes.agents.iter().filter(|(_, agent)| agent.is_ready());
         contacts.extend(ready.map(|(node, _)| (*node, 0)));
+        let fork = pass.read(|view| standby::origin(view, &pass.status.cluster_id.to_string()));
         let mut observed = Observed {
             node: pass.status.node,
+            observers: pass.status.observers.iter().map(|member| member.id).collect(),
+            abandoned: fork
+                .into_iter()
+                .flat_map(|(_, fork)| fork.former_members.into_keys())
+                .filter(|node| !contacts.contains_key(node))
+                .collect(),
             unresponsive: BTreeSet::clone(&self.unresponsive.get()),
             spares_servers: self.config.get().run_on_servers == Some(false)
                 && (!desired.nodes.agents.is_empty()

@@ -90,7 +90,7 @@ impl<'a> Placer<'a> {
         let is_known = self.nodes.offer(node).is_some() || !self.nodes.agents.contains_key(&node);
         if !self.observed.in_contact(node) || self.observed.unresponsive.contains(&node) || !is_known {
             Err(Exclusion::Unreachable)
-        } else if self.nodes.drained.contains(&node) {
+        } else if self.nodes.drained.contains(&node) || self.observed.observers.contains(&node) {
             Err(Exclusion::Drained)
         } else {
             Ok(())
@@ -131,6 +131,7 @@ impl<'a> Placer<'a> {
         let mut choice = Choice::default();
         for &node in self.observed.contacts.keys().chain(lost) {
             let verdict = match home {
+                _ if self.observed.observers.contains(&node) && home != Some(node) => continue,
                 None => self.suits(app, selector, node),
                 Some(home) if home != node => Err(Exclusion::Data),
                 Some(_) if self.observed.in_contact(node) => Ok(()),
@@ -157,6 +158,17 @@ impl<'a> Placer<'a> {
             choice.nodes.retain(has_containers);
         }
         self.choose(app, process, 1, choice, &reusable(app, process))
+    }
+
+    /// The node to which an app's data should move. Onward cannot copy data to Kubernetes.
+    pub(super) fn for_data(&self, app: &App, process: &Demand) -> Option<NodeId> {
+        let mut choice = self.candidates(app, &app.selector, None);
+        choice.nodes.retain(|node| {
+            Some(*node) != app.home()
+                && !self.nodes.kubernetes.contains(node)
+                && self.nodes.profiles.contains_key(node)
+        });
+        self.choose(app, process, 1, choice, &BTreeMap::new()).nodes.pop()
     }
 
     /// The nodes for up to `count` launched replicas.

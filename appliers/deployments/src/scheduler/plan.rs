@@ -3,7 +3,7 @@
 //! The plan ignores proposals in flight: a command stays planned until its effect has reached the state.
 
 use super::placement::Placer;
-use super::{backups, queues, replicas, rollouts};
+use super::{queues, replicas, rollouts};
 use crate::desired::Desired;
 use crate::state::{App, Demand, Runtime};
 use onward_runner_drivers::InstanceId;
@@ -24,7 +24,11 @@ pub(super) struct Observed {
     /// The leader.
     pub(super) node: NodeId,
     pub(super) now: Millis,
-    /// The members and the agents that are not lost, and how long they have been out of contact with the leader, in ms.
+    /// The servers of the standby site, which get no new work.
+    pub(super) observers: BTreeSet<NodeId>,
+    /// The servers that an operator has declared failed, by activating this site by force.
+    pub(super) abandoned: BTreeSet<NodeId>,
+    /// The servers and the agents that are not lost, and how long they have been out of contact with the leader, in ms.
     pub(super) contacts: BTreeMap<NodeId, u64>,
     /// Agents that have missed heartbeats. They get no new work, although their apps are not replaced yet.
     pub(super) unresponsive: BTreeSet<NodeId>,
@@ -81,6 +85,10 @@ pub(super) struct Planner<'a> {
     pub(super) observed: &'a Observed,
     /// Whether the cluster is at [`SCALING_FEATURE_LEVEL`].
     pub(super) can_batch: bool,
+    /// Whether the cluster is at [`data::DIRECTORIES_FEATURE_LEVEL`].
+    pub(super) can_revert: bool,
+    /// The nodes whose data is being moved or restored.
+    pub(super) evacuating: BTreeSet<NodeId>,
     /// How many more replicas may be launched. Limiting the replicas that start keeps each report and each update of an agent to
     /// a few apps.
     pub(super) launch_budget: usize,
@@ -145,7 +153,7 @@ impl Planner<'_> {
         let before = size(&self.plan);
         if self.observed.settled.contains(name) {
             self.plan.settled.insert(name.clone());
-        } else {
+        } else if !super::data::is_about_to_fail(self.observed, app) {
             self.plan_instances(name, app);
             if size(&self.plan) == before
                 && self.pending.is_empty()
@@ -155,17 +163,9 @@ impl Planner<'_> {
                 self.plan.settled.insert(name.clone());
             }
         }
+        super::data::plan(self, name, app);
         self.plan_jobs(name, app);
         queues::plan(self, name, app);
-        if let Some(command) = backups::next(&self.placer, app) {
-            self.push(
-                name,
-                Command::AppData(data::Command::Backups {
-                    app: name.clone(),
-                    command,
-                }),
-            );
-        }
         let mut text = std::mem::take(&mut self.pending).join("; ");
         // The recorded reason is cut too, and would never equal a longer one.
         text.truncate(text.floor_char_boundary(instances::REASON_BYTES_MAX));
@@ -325,6 +325,13 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
         placer: Placer::new(desired, observed),
         observed,
         can_batch: desired.feature_level >= SCALING_FEATURE_LEVEL,
+        can_revert: desired.feature_level >= data::DIRECTORIES_FEATURE_LEVEL,
+        evacuating: desired
+            .apps()
+            .values()
+            .filter(|app| app.backups.holds_app())
+            .filter_map(|app| app.home())
+            .collect(),
         launch_budget: LAUNCH_MAX.saturating_sub(starting.count()),
         pending: Vec::new(),
     };

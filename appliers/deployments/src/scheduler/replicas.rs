@@ -148,6 +148,7 @@ fn misplaced(placer: &Placer<'_>, app: &App, node: NodeId) -> Option<String> {
     match &app.data {
         Some(data) => (data.node != node).then(|| format!("the app's data is on node {}", data.node)),
         None if placer.nodes.drained.contains(&node) => Some(format!("node {node} is drained")),
+        None if placer.observed.observers.contains(&node) => Some(format!("node {node} is an observer")),
         None if placer.is_spared(node) => Some(format!(
             "node {node} is a server, and `apps.run_on_servers` is false"
         )),

@@ -1,7 +1,7 @@
 //! `onward addon export`, `import` and `copy`: dumps through the add-on's hook.
 
 use super::{Target, hook};
-use crate::deployments::backup_files;
+use crate::deployments::{backup_files, backups};
 use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, private_temporary_for, size};
 use clap::Args;
@@ -36,6 +36,16 @@ pub struct Import {
     target: Target,
     /// The dump to import; `-` reads all of standard input before importing
     file: PathBuf,
+    #[command(flatten)]
+    options: ReplaceOptions,
+}
+
+/// The options of commands that replace an add-on's data.
+#[derive(Debug, Args)]
+struct ReplaceOptions {
+    /// Do not back up the data that is replaced
+    #[arg(long)]
+    no_backup: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -50,9 +60,8 @@ pub struct CopyData {
     to_app: String,
     /// The type of add-on, such as postgres, mariadb, redis or mongodb
     kind: String,
-    /// Skip the confirmation prompt
-    #[arg(short, long)]
-    yes: bool,
+    #[command(flatten)]
+    options: ReplaceOptions,
 }
 
 /// The result of an export, import or copy.
@@ -94,7 +103,14 @@ pub(super) async fn export(session: &mut Session<'_>, Export { target, file, for
     report(session, &target, bytes, &format!("saved {}", path.display()))
 }
 
-pub(super) async fn import(session: &mut Session<'_>, Import { target, file, yes }: Import) -> Result {
+pub(super) async fn import(
+    session: &mut Session<'_>,
+    Import {
+        target,
+        file,
+        options,
+    }: Import,
+) -> Result {
     let name = crate::documents::name(&file);
     let invalid = |reason: &str| Failure::usage(format!("cannot import {name}: {reason}"));
     target.get(&session.client).await?;
@@ -120,8 +136,8 @@ pub(super) async fn import(session: &mut Session<'_>, Import { target, file, yes
     }
     session
         .output
-        .confirm(&format!("replace all data in {target} with {name}"), yes)?;
-    let bytes = restore(session, &target, source).await?;
+        .confirm(&format!("replace all data in {target} with {name}"), options.yes)?;
+    let bytes = restore(session, &target, source, &options).await?;
     report(session, &target, bytes, &format!("imported {name} into {target}"))
 }
 
@@ -130,7 +146,7 @@ pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Resu
         from_app,
         to_app,
         kind,
-        yes,
+        options,
     } = arguments;
     if from_app == to_app {
         return Err(Failure::usage(format!(
@@ -144,14 +160,14 @@ pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Resu
     from.get(&session.client).await?;
     to.get(&session.client).await?;
     let what = format!("replace all data in {to} with the data of app {}", from.app);
-    session.output.confirm(&what, yes)?;
+    session.output.confirm(&what, options.yes)?;
     // The destination is changed only once the dump is known to be complete.
     let failed =
         |error: io::Error| Failure::Refused(format!("cannot buffer the dump in a temporary file: {error}"));
     let mut spool = tempfile::tempfile().map_err(failed)?;
     dump(session, &from, Some(&mut spool)).await?;
     spool.rewind().map_err(failed)?;
-    let bytes = restore(session, &to, spool).await?;
+    let bytes = restore(session, &to, spool, &options).await?;
     report(session, &to, bytes, &format!("copied {from} to app {}", to.app))
 }
 
@@ -188,10 +204,52 @@ async fn dump(session: &mut Session<'_>, target: &Target, mut file: Option<&mut 
     }
 }
 
+/// Backs up the data that an import is about to replace, and makes that backup the target of `addon restore --undo`.
+async fn checkpoint(
+    session: &mut Session<'_>,
+    target: &Target,
+    service: &str,
+    options: &ReplaceOptions,
+) -> Result {
+    // A server that has only just started has not reported its directory yet.
+    if session.client.app_get(service).await?.value.data.is_none() {
+        return Ok(());
+    }
+    let mut saved = None;
+    if !options.no_backup {
+        let taken = backups::take(session, service).await.map_err(|failure| {
+            Failure::Refused(format!(
+                "cannot back up {target} before the import, so {UNCHANGED}: {failure}; to import anyway, pass `--no-backup`"
+            ))
+        })?;
+        saved = taken.value.backups.first().map(|it| it.backup);
+    }
+    // A cluster below feature level 12 refuses this.
+    let recorded = session.client.app_data_checkpoint(service, saved).await;
+    if let Some(saved) = saved {
+        let Target { app, kind } = target;
+        session.output.message(&format!(
+            "saved the present data as backup {saved}; to return to it, run `onward addon restore {app} {kind} {saved}`"
+        ));
+        if let Err(error) = recorded {
+            session.output.message(&format!(
+                "warning: later backups may replace backup {saved}: {error}"
+            ));
+        }
+    }
+    Ok(())
+}
+
 /// Replaces an add-on's data with a dump, and returns the number of bytes sent.
-async fn restore(session: &mut Session<'_>, target: &Target, source: File) -> Result<u64> {
+async fn restore(
+    session: &mut Session<'_>,
+    target: &Target,
+    source: File,
+    options: &ReplaceOptions,
+) -> Result<u64> {
     const INCOMPLETE: &str = "the add-on's data may be incomplete";
     let service = target.running_service_app(session).await?;
+    checkpoint(session, target, &service, options).await?;
     session.output.message(&format!("importing into {target}"));
     let which = WhichInstance::default();
     let (mut input, mut command) = session

@@ -54,7 +54,7 @@ commands! {
         #[command(after_help = examples!["addon backups shop postgres"])]
         Backups(Target) => list_backups,
         /// Restore an add-on's data from a backup
-        #[command(after_help = examples!["addon restore shop postgres", "addon restore shop postgres 12 --node 3"])]
+        #[command(after_help = examples!["addon restore shop postgres", "addon restore shop postgres 12 --node 3", "addon restore shop postgres --undo"])]
         Restore(Restore) => restore,
         /// Print the logs of an add-on's server
         #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
@@ -161,7 +161,9 @@ impl Target {
         let mut is_announced = false;
         loop {
             let addon = self.get(&session.client).await?;
-            let is_starting = addon.state == AddonState::Creating && addon.failure.is_none();
+            // An external database is ready a moment before its service app exists.
+            let is_starting = (addon.state == AddonState::Creating && addon.failure.is_none())
+                || (addon.external && started.elapsed() < START_TIMEOUT / 10);
             if addon.service_app.is_some() || !is_starting {
                 let service = self.service_app(&session.client).await?;
                 if session
@@ -200,11 +202,15 @@ pub(super) async fn of_app(session: &Session<'_>, app: &str) -> Vec<Addon> {
 }
 
 /// An add-on's state for display.
-pub(super) fn state(addon: &Addon) -> (&'static str, Tone) {
+pub(super) fn state(addon: &Addon) -> (&str, Tone) {
     match (addon.state, addon.failure.is_some()) {
         (AddonState::Creating, false) => ("creating", Tone::Fair),
         (AddonState::Creating, true) => ("failed", Tone::Bad),
-        (AddonState::Ready, false) => ("ready", Tone::Good),
+        (AddonState::Ready, false) => match addon.health.as_deref() {
+            None | Some("healthy" | "unknown") => ("ready", Tone::Good),
+            Some("down") => ("down", Tone::Bad),
+            Some(health) => (health, Tone::Fair),
+        },
         (AddonState::Ready, true) => ("repair failed", Tone::Bad),
         (AddonState::Removing, false) => ("removing", Tone::Fair),
         (AddonState::Removing, true) => ("removal failed", Tone::Bad),
@@ -221,7 +227,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
     session.output.show(&listed, |listed| {
         let mut table = Table::new(
             &["APP", "ADD-ON", "STATE", "SERVER", "DATABASE", "REASON"],
-            &["SERVICE APP", "VARIABLES"],
+            &["HEALTH", "SERVICE APP", "VARIABLES"],
         );
         for addon in &listed.value.addons {
             let (text, tone) = state(addon);
@@ -232,7 +238,14 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::toned(text, tone),
                 Cell::maybe(addon.database.is_some().then_some(server)),
                 Cell::maybe(addon.database.as_ref()),
-                Cell::maybe(addon.failure.as_deref().map(brief)),
+                Cell::maybe(
+                    addon
+                        .failure
+                        .as_deref()
+                        .or(addon.health_reason.as_deref())
+                        .map(brief),
+                ),
+                Cell::maybe(addon.health.as_ref()),
                 Cell::maybe(addon.service_app.as_ref()),
                 Cell::from(addon.variables.join(",")),
             ]);

@@ -200,7 +200,19 @@ async fn remove(session: &mut Session<'_>, Remove { name, force, yes }: Remove) 
     session
         .output
         .confirm(&format!("remove Kubernetes cluster {name}"), yes)?;
-    let done = session.client.node_remove(node).await?;
+    let stranded = super::node::data::stranded(&session.client, node)
+        .await
+        .unwrap_or_default();
+    let done = if stranded.is_empty() {
+        session.client.node_remove(node).await?
+    } else if force {
+        session.client.node_remove_leaving_data(node).await?
+    } else {
+        return Err(Failure::Refused(format!(
+            "Kubernetes cluster {name} stores the data of {}; pass --force to leave the data in its volumes",
+            super::node::data::describe(&stranded)
+        )));
+    };
     session.output.done(&done, |done| {
         format!(
             "Kubernetes cluster {name} removed at revision {}; list what remains, such as volumes, with `kubectl get \

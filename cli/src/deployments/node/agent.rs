@@ -51,6 +51,8 @@ pub struct Set {
 pub struct Remove {
     /// The ID or the name of the agent
     node: String,
+    #[command(flatten)]
+    data: super::data::DataOptions,
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
@@ -159,7 +161,7 @@ pub(super) async fn set(
     })
 }
 
-pub(super) async fn remove(session: &mut Session<'_>, Remove { node, yes }: Remove) -> Result {
+pub(super) async fn remove(session: &mut Session<'_>, Remove { node, data, yes }: Remove) -> Result {
     let node = resolve(session, &node).await?;
     let (agent, apps) = find(session, node).await?;
     let mut action = format!("remove agent {node} ({})", agent.name);
@@ -178,8 +180,12 @@ pub(super) async fn remove(session: &mut Session<'_>, Remove { node, yes }: Remo
             .output
             .message("warning: this is the last agent, so apps will run on the servers");
     }
-    session.output.confirm(&action, yes)?;
-    let done = session.client.node_remove(node).await?;
+    data.prepare(session, node, &action, yes).await?;
+    let done = if data.leave_data {
+        session.client.node_remove_leaving_data(node).await?
+    } else {
+        session.client.node_remove(node).await?
+    };
     session.output.done(&done, |done| {
         format!("agent {node} removed at revision {}", done.revision)
     })

@@ -1,6 +1,7 @@
 //! `onward node`: nodes as hosts of apps.
 
 mod agent;
+pub(crate) mod data;
 mod pool;
 
 pub(crate) use pool::cost_range;
@@ -35,7 +36,7 @@ commands! {
         #[command(visible_alias = "rm", after_help = examples!["node remove worker-3", "node remove 1004 --yes"])]
         Remove(agent::Remove) => agent::remove,
         /// Drain a node for maintenance: move its apps to other nodes and place none on it until `node resume`
-        #[command(after_help = examples!["node drain 3", "node drain 3 --wait 0"])]
+        #[command(after_help = examples!["node drain 3", "node drain 3 --move-data", "node drain 3 --wait 0"])]
         Drain(Drain) => drain,
         /// Set or remove node labels, for use with `app set --node-selector`
         #[command(after_help = examples!["node label 2 gpu=a100 zone=east old-"])]
@@ -58,6 +59,9 @@ pub struct Drain {
     /// fails only if an app has persistent data on the node
     #[arg(long, value_name = "SECONDS", default_value_t = 300)]
     wait: u64,
+    /// Also move app data to other nodes; each app is stopped while its data moves
+    #[arg(long)]
+    move_data: bool,
 }
 
 /// Arguments of `node resume`.
@@ -223,8 +227,18 @@ fn table(nodes: &Nodes, members: &BTreeMap<u64, &str>) -> Table {
     table
 }
 
-async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result {
+async fn drain(
+    session: &mut Session<'_>,
+    Drain {
+        node,
+        wait,
+        move_data,
+    }: Drain,
+) -> Result {
     let node = resolve(session, &node).await?;
+    if move_data {
+        data::move_away(session, node).await?;
+    }
     let done = session.client.node_drain(node).await?;
     let give_up = Instant::now() + Duration::from_secs(wait);
     let mut notice_at = Some(Instant::now() + DRAIN_NOTICE);
@@ -261,11 +275,19 @@ async fn drain(session: &mut Session<'_>, Drain { node, wait }: Drain) -> Result
             format!("node {node}: drain started at revision {revision}")
         }
     })?;
+    let mut stopped = data::stranded(&session.client, node).await.unwrap_or_default();
+    stopped.retain(|it| !pinned.contains(&it.app));
+    if !stopped.is_empty() {
+        session.output.message(&format!(
+            "warning: node {node} still stores the data of {}; pass --move-data to move it",
+            data::describe(&stopped)
+        ));
+    }
     let mut reasons = Vec::new();
     if !pinned.is_empty() {
         reasons.push(format!(
-            "apps with persistent data are not moved automatically ({}); use `onward app move` or `onward \
-             app stop`",
+            "apps with persistent data are not moved automatically ({}); pass --move-data, or use `onward \
+             app move` or `onward app stop`",
             pinned.join(", ")
         ));
     }

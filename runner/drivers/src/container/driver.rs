@@ -69,6 +69,10 @@ impl Driver for ContainerDriver {
 
     fn forget<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, ()> {
         Box::pin(async move {
+            if let Err(error) = self.store_databases(id).await {
+                tracing::warn!(%error, instance = %id, "cannot save the databases of a stopped container");
+                return;
+            }
             local::remove_directory(&self.shared.folder, id).await;
             self.seen().remove(id);
             self.shared.tracker.exited(id);

@@ -7,6 +7,7 @@
 //! The state of containers is polled from the engine and cached: an engine that is silent for a while ends nothing. The
 //! folder of an instance has its output, and a record, so that the same holds when the node starts.
 
+mod databases;
 pub mod declared;
 mod driver;
 mod engine;
@@ -222,6 +223,11 @@ impl ContainerDriver {
         if let Ok(Some(found)) = engine.container(&name).await {
             self.copy_rest(id).await;
             self.note_end(id, found.state.unwrap_or_default())?;
+            if let Err(error) = Box::pin(self.save_databases(id)).await {
+                let warning =
+                    format!("onward: warning: cannot check the container for databases to keep: {error}\n");
+                crate::local::append_log(&self.shared.folder, id, &warning).await;
+            }
         }
         let options = RemoveContainerOptionsBuilder::default()
             .v(true)

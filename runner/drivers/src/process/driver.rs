@@ -63,7 +63,11 @@ impl Driver for ProcessDriver {
     }
 
     fn forget<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, ()> {
-        Box::pin(local::remove_directory(&self.folder, id))
+        Box::pin(async move {
+            if self.clear(id).await.unwrap_or(false) {
+                local::remove_directory(&self.folder, id).await;
+            }
+        })
     }
 
     fn instances(&self) -> BoxFuture<'_, Vec<InstanceId>> {

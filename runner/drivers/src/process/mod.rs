@@ -325,17 +325,24 @@ impl ProcessDriver {
     async fn stop_now(&self, id: &InstanceId, grace: Duration) -> Result<(), DriverError> {
         let by_itself = self.exit(id).is_some();
         self.end(id, grace).await?;
-        if !by_itself {
-            let home = self.home(id);
+        // `stop_kept` has no store for the instance's databases, so the node clears the directory when it forgets the instance.
+        if !by_itself && self.data.exists() {
             // A large tree takes seconds to remove, and no caller needs to wait for that.
-            tokio::task::spawn_blocking(move || clear(&home));
+            drop(self.clear(id));
         }
         Ok(())
     }
 
+    fn clear(&self, id: &InstanceId) -> tokio::task::JoinHandle<bool> {
+        let (store, instances, id) = (self.data.clone(), self.folder.clone(), id.clone());
+        tokio::task::spawn_blocking(move || clear(&store, &instances, &id))
+    }
+
     async fn end(&self, id: &InstanceId, grace: Duration) -> Result<(), DriverError> {
         let mut found = self.processes(id);
-        signal(&found, Signal::SIGTERM);
+        if !grace.is_zero() {
+            signal(&found, Signal::SIGTERM);
+        }
         let give_up = Instant::now() + grace;
         while !found.is_empty() && Instant::now() < give_up {
             tokio::time::sleep(POLL).await;

@@ -2,8 +2,9 @@
 //! app are stopped, since two must not write the same data.
 
 use super::{MARK, POLL, ProcessDriver, signal};
-use crate::{DriverError, InstanceId, Order, Status};
+use crate::{DriverError, InstanceId, Order, Status, local};
 use nix::sys::signal::Signal;
+use onward_runner_host::data::Store;
 use onward_runner_host::files::{copy_tree, remove_tree};
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::processes;
@@ -29,10 +30,12 @@ impl ProcessDriver {
         ended.retain(|id| id.app == order.id.app && matches!(self.current_status(id), Status::Exited { .. }));
         ended.sort_by_key(|id| id.created);
         ended.pop();
-        let homes: Vec<PathBuf> = ended.iter().map(|id| self.home(id)).collect();
         let (user, instances) = (order.user.clone(), self.folder.clone());
+        let store = self.data.clone();
         let copied = tokio::task::spawn_blocking(move || {
-            homes.iter().for_each(|home| clear(home));
+            for id in &ended {
+                clear(&store, &instances, id);
+            }
             user.make_way(&instances, &home)?;
             copy_tree(&source, &folder)?;
             user.give(&folder)
@@ -94,11 +97,18 @@ impl ProcessDriver {
     }
 }
 
-/// Removes all that an ended instance wrote, but not its records: its log, and how it ended.
-pub(super) fn clear(home: &Path) {
+/// Removes all that an ended instance wrote, except for its databases, its log and how it ended. Returns whether the databases
+/// are safe; if not, nothing is removed.
+pub(super) fn clear(store: &Store, instances: &Path, id: &InstanceId) -> bool {
+    if let Err(error) = local::save_databases(store, instances, id) {
+        tracing::warn!(%error, instance = %id, "cannot save the databases in the directory of a stopped instance");
+        return false;
+    }
+    let home = id.home(instances);
     for name in ["app", "app.new", "home", "tmp"] {
         if let Err(error) = remove_tree(&home.join(name)) {
             tracing::warn!(%error, folder = %home.display(), "cannot remove the temporary files of a stopped instance");
         }
     }
+    true
 }

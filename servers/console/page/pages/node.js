@@ -177,8 +177,7 @@ async function drainWarnings({ node: id, apps: names }) {
 function remove(node) {
   ask({
     title: `Remove agent ${nodeName(node)}`,
-    about:
-      "Its apps start on other nodes. App data that is stored on it becomes unavailable, and it needs a new token to join again.",
+    about: "Its apps start on other nodes, and it needs a new token to join again. App data must be moved off it first.",
     verb: "Remove",
     danger: true,
     done: `Agent ${nodeName(node)} removed`,

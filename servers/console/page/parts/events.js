@@ -65,7 +65,9 @@ const BACKUP_STEPS = {
   loaded: "backup loaded",
   resumed: "restore finished",
   failed: "backup or restore failed",
-  forgotten: "backup deleted",
+  forgotten: "backups deleted",
+  deleted: "backup deleted",
+  failed_over: "failed over to a backup",
 };
 
 /** By area, or by area and event. */
@@ -87,7 +89,7 @@ const SENTENCES = {
   "apps.node_offer_reported": (e) => `node ${e.node} reported its capabilities`,
   "apps.agent": (e) => `agent ${e.node} ${e.step.replace("_", " ")}${because(e.detail)}`,
   "apps.addon": (e) => `add-on ${e.addon}: ${e.step}${because(e.reason)}`,
-  "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `backup ${e.step}`}${because(e.reason)}`,
+  "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `data: ${words(e.step)}`}${because(e.reason)}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,
   "apps.agent_token_ended": () => "a join token was used, revoked or has expired",
   "apps.node_pool": (e) => `node pool ${e.pool}: ${words(e.step)}${because(e.detail)}`,

@@ -132,6 +132,14 @@ pub enum BackupCommand {
 }
 
 impl BackupCommand {
+    /// This command for an app.
+    pub fn on(self, app: &Name) -> crate::Command {
+        crate::Command::AppData(super::Command::Backups {
+            app: app.clone(),
+            command: self,
+        })
+    }
+
     pub(super) fn is_of_user(&self) -> bool {
         matches!(
             self,

@@ -1,11 +1,12 @@
-use super::BackupCommand;
+use super::draft::Draft;
 use super::types::*;
-use super::{Event, backups};
+use super::{BackupCommand, DIRECTORIES_FEATURE_LEVEL, DirectoryCommand, Event, backups};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::bounded;
 use crate::deployments::{DETECTION_FEATURE_LEVEL, PROCESSES_FEATURE_LEVEL};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -34,16 +35,21 @@ pub enum Command {
         /// Whether it waits.
         waits: bool,
     },
-    /// Let an app run without its data. A node that still has them reports them again.
+    /// Let an app run without its data. Below feature level 12, a node that still has the data reports it again.
     GiveUp { app: Name },
     /// From feature level 9 on.
     Backups { app: Name, command: BackupCommand },
+    /// From feature level 12 on.
+    Directories { app: Name, command: DirectoryCommand },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Found { .. } | Command::Await { .. } | Command::Backups { .. } => DiskEffect::Keeps,
+            Command::Found { .. }
+            | Command::Await { .. }
+            | Command::Backups { .. }
+            | Command::Directories { .. } => DiskEffect::Keeps,
             Command::Gone { .. } | Command::GiveUp { .. } => DiskEffect::Frees,
         }
     }
@@ -58,6 +64,7 @@ impl Properties for Command {
                 ..
             } => DETECTION_FEATURE_LEVEL,
             Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
+            Command::Directories { .. } => DIRECTORIES_FEATURE_LEVEL,
         }
     }
 }
@@ -69,9 +76,13 @@ impl Needs for Command {
             Command::Backups { app, command } if command.is_of_user() => {
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
             }
+            Command::Directories { app, command } if command.is_of_user() => {
+                need(Verb::Write, Kind::App, Objects::named(&app.0));
+            }
             Command::Found { .. }
             | Command::Gone { .. }
             | Command::Await { .. }
+            | Command::Directories { .. }
             | Command::Backups { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
@@ -108,6 +119,33 @@ pub enum Refusal {
     /// A backup or restore is in progress.
     #[error("a backup or restore of app `{app}` is in progress; retry when it has finished")]
     Busy { app: Name },
+    #[error("app `{app}` has no such copy of its data; list the copies with `onward app data list {app}`")]
+    CopyNotFound { app: Name },
+    #[error("app `{app}` uses this copy of its data; switch to another copy or delete the app first")]
+    CopyInUse { app: Name },
+    #[error(
+        "app `{app}` cannot use this copy as its data directory: it is empty, is being deleted, or has only \
+         temporary files"
+    )]
+    CopyUnusable { app: Name },
+    #[error(
+        "app `{app}` has no restore to undo, or its previous data no longer exists; see `onward app data \
+         list {app}`"
+    )]
+    NothingToUndo { app: Name },
+    #[error(
+        "cannot delete backup {backup} of app `{app}`, because it is the latest; take a new backup first"
+    )]
+    LatestBackup { app: Name, backup: u64 },
+    #[error(
+        "app `{app}` is running with its data on node {node}; if that node has just failed, retry in a few \
+         seconds, and otherwise stop the app first"
+    )]
+    Available { app: Name, node: NodeId },
+    #[error(
+        "app `{app}` must be running to restore its external database; run `onward app start {app}`, and retry"
+    )]
+    NotRunning { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -115,7 +153,21 @@ pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 }
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+    let has_directories = system::gate(view)?.feature_level >= DIRECTORIES_FEATURE_LEVEL;
     match command {
+        Command::Directories { app, command } => {
+            Draft::decide(view, ctx, app, |draft| draft.decide_directories(command))
+        }
+        Command::Backups { app, command } if has_directories => {
+            Draft::decide(view, ctx, app, |draft| draft.decide_backups(command))
+        }
+        Command::GiveUp { app } if has_directories => Draft::decide(view, ctx, app, Draft::give_up),
+        Command::Gone { app, store } if has_directories => Draft::decide(view, ctx, app, |draft| {
+            if draft.data.as_ref().is_some_and(|data| data.store == *store) && !draft.is_busy() {
+                draft.drop_data(Event::Gone { app: app.clone() });
+            }
+            Ok(())
+        }),
         Command::Backups { app, command } => backups::decide(view, ctx, app, command),
         Command::Found {
             app,

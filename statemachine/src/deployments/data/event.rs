@@ -1,5 +1,5 @@
 use super::types::*;
-use super::{BackupEvent, backups};
+use super::{BackupEvent, DirectoryEvent, backups, directory_event};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
@@ -28,6 +28,8 @@ pub enum Event {
     GivenUp { app: Name },
     /// Something happened to the app's backups.
     Backups { app: Name, event: BackupEvent },
+    /// Something happened to the app's directories.
+    Directories { app: Name, event: DirectoryEvent },
 }
 
 impl Event {
@@ -38,6 +40,7 @@ impl Event {
             | Event::Gone { app }
             | Event::Awaited { app, .. }
             | Event::Backups { app, .. }
+            | Event::Directories { app, .. }
             | Event::GivenUp { app } => app,
         }
     }
@@ -62,6 +65,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             DATA.put(txn, app, &data);
         }
         Event::Backups { app, event } => backups::evolve(txn, ctx, app, event)?,
+        Event::Directories { app, event } => directory_event::evolve(txn, app, event)?,
         Event::Gone { app } | Event::GivenUp { app } => DATA.delete(txn, app),
         Event::Awaited { app, waits } => {
             let mut data = DATA.expect(txn, app)?;

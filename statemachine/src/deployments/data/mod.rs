@@ -1,23 +1,28 @@
-//! Data: which machine has an app's data folder. An app that has data runs there and nowhere else; an app without data
-//! runs anywhere.
+//! App data: which directory on which node is an app's data. An app that has data runs only there.
 //!
-//! The node that finds data of an app in its folder reports it, under an id that lies beside the data: the machine may
-//! join anew as another member, and still has them. The first to report has the app; others that find a folder of the
-//! same app, such as an old one, are refused. While the node is out of contact the app waits for it, and the leader notes
-//! since when. A user who has lost the machine gives its data up, and the app starts elsewhere without them.
+//! The first node that finds data of an app claims it, under the ID of the parent directory (the *store*), which stays the same
+//! if the machine joins again as another node. Nodes also report every other directory of the app. Each has an [`Identity`],
+//! and an app starts only on the recorded one. While the node is unreachable, the app waits.
 //!
-//! Rows outlive their app: the folder does, and an app that is declared again finds it.
+//! Backups are among the files of the cluster. A restore unpacks one into a new directory, and a move does so with a backup
+//! of the stopped app. Both end with a switch that is reverted if the app does not start (see [`Operation`]).
 //!
-//! Backups of the data are among the files of the cluster. An app is held still while one is restored, on any node; a move is
-//! a backup of the still app that is restored elsewhere.
+//! Rows outlive their app, as its directories do.
 //!
-//! Owns the `app data` and `app backups` tables. Limits: [`PATH_BYTES_MAX`].
+//! Owns the `app data`, `app backups` and `app directories` tables. Limits: [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
 
 mod backups;
 mod check;
 mod command;
 mod coverage;
+mod directories;
+mod directory_command;
+mod directory_event;
+mod draft;
 mod event;
+mod nodes;
+mod restores;
+mod switch;
 mod types;
 
 pub use backups::{
@@ -26,7 +31,13 @@ pub use backups::{
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use coverage::Coverage;
+pub use directories::*;
+pub use directory_command::DirectoryCommand;
+pub use directory_event::DirectoryEvent;
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use nodes::{
+    NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
+};
 pub(crate) use types::TABLES;
 pub use types::*;

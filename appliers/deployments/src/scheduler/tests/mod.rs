@@ -109,7 +109,7 @@ fn observed() -> Observed {
         draining_ms: BTreeMap::new(),
         unresponsive: [].into(),
         spares_servers: false,
-        settled: [].into(),
+        ..Observed::default()
     }
 }
 

@@ -32,6 +32,14 @@ async function restoredAt(app) {
   return story?.items.find((/** @type {{ events: { event: string }[] }} */ entry) => entry.events.some(isRestore))?.at;
 }
 
+/** @param {Schemas["Addon"]} addon */
+function addonState({ state: lifecycle, failure, health, health_reason: reason }) {
+  if (failure) return state(prose(failure.split("\n")[0]), "bad");
+  if (reason) return state(prose(`${health}: ${reason.split("\n")[0]}`), health === "down" ? "bad" : "fair");
+  const shown = !health || health === "healthy" || health === "unknown" ? lifecycle : health;
+  return state(shown, shown === "ready" ? "well" : "fair");
+}
+
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
   const { addons } = await get("/v1/addons", { app: app.name });
@@ -45,8 +53,7 @@ export async function dataTab({ app, may }) {
   /** @type {Record<string, Column<Schemas["Addon"]>>} */
   const cells = {
     "Add-on": (one) => (one.service_app ? link("app", one.service_app, one.addon) : one.addon),
-    State: (one) =>
-      one.failure ? state(prose(one.failure.split("\n")[0]), "bad") : state(one.state, one.state === "ready" ? "well" : "fair"),
+    State: addonState,
     "Server?": (one) => (one.external ? "external" : "managed"),
     "Variables?": (one) => code(one.variables.join(" ")),
     actions:
@@ -106,7 +113,7 @@ function restore({ name: app, title, owner }, { backup, made_at }) {
   const down = app === owner ? app : title;
   ask({
     title: `Restore backup ${backup}: ${title} of ${owner}`,
-    about: `Replaces the data with the backup from ${moment(made_at)}. Later changes are lost, and ${down} is down meanwhile.`,
+    about: `Replaces the data with the backup from ${moment(made_at)}. The present data is kept, and ${down} may be down meanwhile.`,
     verb: "Restore",
     danger: true,
     confirm: owner,

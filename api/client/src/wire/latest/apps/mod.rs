@@ -172,7 +172,8 @@ pub enum Event {
     Backups {
         /// The app's name.
         app: String,
-        /// The step reached: `asked`, `made`, `restoring`, `loaded`, `resumed`, `failed` or `forgotten`.
+        /// The step reached: `asked`, `made`, `restoring`, `loaded`, `resumed`, `failed` or `forgotten`. Changes to
+        /// data directories have further steps, such as `switched`, `reverting` and `committed`.
         step: String,
         /// The number of the backup that was created or is being restored.
         #[serde(default, skip_serializing_if = "Option::is_none")]

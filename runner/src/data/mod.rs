@@ -1,4 +1,9 @@
-//! Compares the data directories on this machine with the assignment, and reports the differences.
+//! The data directories on this machine: reports them, and checks an app's directory before anything runs on it.
+
+mod sync;
+mod usage;
+
+pub use usage::DataUsage;
 
 use crate::{Assignment, DataLocation, Link, Report};
 use onward_node::CallError;
@@ -7,22 +12,29 @@ use onward_runner_host::data::{DataReport, Store};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::agents::kubernetes::KubernetesCluster;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data;
+use onward_statemachine::deployments::data::{self, Problem};
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex};
+use sync::{LastSeen, Synced, in_place, is_superseded};
 use uuid::Uuid;
 
 pub(crate) struct AppData {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) node: NodeId,
     pub(crate) store: Store,
+    /// The directory with the records of this node's instances.
+    pub(crate) instances: PathBuf,
     /// The cluster whose volume claims have the data instead of `store`.
     pub(crate) kubernetes: Option<KubernetesCluster>,
+    pub(crate) last_seen: Mutex<BTreeMap<Name, LastSeen>>,
 }
 
 impl AppData {
+    /// What to report in a cluster whose directories have no identities yet.
     pub(crate) fn changes(&self, assignment: &Assignment) -> BTreeMap<Name, DataReport> {
-        if assignment.feature_level < data::FEATURE_LEVEL || self.kubernetes.is_some() {
+        let levels = data::FEATURE_LEVEL..data::DIRECTORIES_FEATURE_LEVEL;
+        if !levels.contains(&assignment.feature_level) || self.kubernetes.is_some() {
             return BTreeMap::new();
         }
         let settled = assignment.catalog.iter().filter(|(_, entry)| !entry.is_restoring);
@@ -59,7 +71,9 @@ impl AppData {
         if assignment.feature_level >= data::FEATURE_LEVEL
             && *assignment.data(app) == DataLocation::Nowhere
             && self.store.holds(app).unwrap_or(false)
+            && !(self.has_identities(&assignment) && self.sync(app).await.is_ok())
         {
+            // The app is pinned to this node even if its directory cannot be given an identity.
             self.report(app, DataReport::Found).await?;
         }
         Ok(())
@@ -103,8 +117,70 @@ impl AppData {
         }
     }
 
-    /// Why an app must not be started here: its data are said to be on this node, and are not where it looks for them.
-    pub(crate) fn missing(&self, app: &Name) -> Option<String> {
+    /// Checks that the directory in place is the one that the app must use. Nothing may run on it or back it up before that.
+    pub(crate) async fn verify(&self, app: &Name) -> Result<(), String> {
+        if let Some(reason) = self.missing(app) {
+            return Err(reason);
+        }
+        let assignment = self.link.assignment();
+        let is_home = matches!(assignment.data(app), DataLocation::Here(_));
+        let is_empty = || self.store.holds(app).is_ok_and(|holds| !holds);
+        if !self.has_identities(&assignment) || (!is_home && is_empty()) {
+            return Ok(());
+        }
+        let unchecked = |error| format!("cannot check the app's data directory: {error}");
+        let Synced { record, directories } = match Box::pin(self.sync(app)).await {
+            Ok(synced) => synced,
+            // A directory that this node cannot mark, for example on a full disk, has no identity to check.
+            Err(error) => {
+                let record = self.record(app).await.map_err(unchecked)?;
+                let has_orders = record.copies.iter().any(|(_, order)| order.is_some());
+                if record.current.is_some() || has_orders || is_empty() {
+                    return Err(unchecked(error));
+                }
+                return Ok(());
+            }
+        };
+        let directory = in_place(&directories);
+        let problem = match record.current {
+            Some(current) if directory.and_then(|it| it.identity()) != Some(current) => {
+                record.problem.or(Some(Problem::Missing))
+            }
+            Some(_) => record.problem,
+            None if record.is_home && directory.is_none_or(|it| it.is_empty) => Some(Problem::Missing),
+            None => directory
+                .filter(|it| is_superseded(&record, it))
+                .map(|_| Problem::Superseded),
+        };
+        let Some(problem) = problem else { return Ok(()) };
+        Err(format!(
+            "the app's data directory {} {}",
+            self.store.of(app).display(),
+            problem.explain(app)
+        ))
+    }
+
+    /// As [`AppData::verify`] without a server: whether the directory in place is the one that was last checked.
+    pub(crate) async fn is_unchanged(&self, app: &Name) -> bool {
+        let all = self.last_seen.lock().ok().and_then(|all| all.get(app).cloned());
+        let Some(last_seen) = all else { return true };
+        let last_seen = last_seen.lock().await.clone();
+        let Some(last_seen) = last_seen.filter(|it| it.marker.is_some()) else {
+            return true;
+        };
+        let found = self.store.directories(app).unwrap_or_default();
+        in_place(&found).is_some_and(|it| it.inode == last_seen.inode && (!it.is_empty || last_seen.is_empty))
+    }
+
+    /// Reports an unpacked backup, and returns its ID.
+    pub(crate) async fn report_unpacked(&self, app: &Name, path: &Path) -> Result<Option<Uuid>, CallError> {
+        let directories = self.sync(app).await?.directories;
+        let unpacked = directories.iter().find(|it| it.path == path);
+        Ok(unpacked.and_then(|it| it.identity()).map(|it| it.id))
+    }
+
+    /// Why an app must not be started here: its data is recorded on this node, but in another store.
+    fn missing(&self, app: &Name) -> Option<String> {
         let assignment = self.link.assignment();
         let DataLocation::Here(data) = assignment.data(app) else {
             return None;

@@ -1,14 +1,23 @@
-//! The data folders of apps on this machine, and how they differ from what the log says.
+//! The data directories of apps on this machine.
 //!
-//! They lie in one folder, beside an id that stays with the machine when it joins the cluster anew as another member.
+//! They share one parent directory, whose ID stays with the machine if it joins the cluster again as another node.
 
-use crate::files::write_durably;
+mod directories;
+mod marker;
+mod temporary;
+
+pub use directories::{LocalDirectory, measure};
+pub use marker::{Content, Marker};
+pub use temporary::is_named_like_a_database;
+
+use crate::files::{remove_tree, write_durably};
 use crate::permissions::close_to_others;
 use crate::user::User;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Data;
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
 use std::os::unix::fs::DirBuilderExt;
@@ -24,6 +33,26 @@ const APART: &str = ".onward-apart";
 
 /// The note beside the folder of a preview.
 const PREVIEW: &str = "preview";
+
+/// Whether a file in a data directory is the marker, which belongs to that directory and not in a backup.
+pub(crate) fn is_marker(name: &OsStr) -> bool {
+    name == marker::MARKER || name == marker::NEW_MARKER
+}
+
+fn is_own_file(name: &OsStr) -> bool {
+    is_marker(name) || name == APART
+}
+
+fn has_data(directory: &Path) -> io::Result<bool> {
+    match fs::read_dir(directory) {
+        Ok(mut entries) => Ok(entries
+            .find(|it| !it.as_ref().is_ok_and(|it| is_own_file(&it.file_name())))
+            .transpose()?
+            .is_some()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
+        Err(error) => Err(error),
+    }
+}
 
 /// This node's report about an app's data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,6 +72,11 @@ pub struct Store {
 impl Store {
     pub fn new(folder: PathBuf) -> Self {
         Store { folder }
+    }
+
+    /// Whether any app has run on this machine.
+    pub fn exists(&self) -> bool {
+        self.folder.is_dir()
     }
 
     /// The data folder of an app.
@@ -83,7 +117,7 @@ impl Store {
         fs::read_to_string(self.note(app, "restored")).is_ok_and(|text| text == since.to_string())
     }
 
-    /// Puts a folder in the place of an app's. That stays beside it, unless it is empty.
+    /// Replaces an app's directory in one step, as restores do below feature level 12. The old one stays beside it.
     pub fn replace(&self, app: &Name, new: &Path, since: Revision, is_dump: bool) -> io::Result<()> {
         let (folder, aside) = (self.of(app), self.folder.join(format!("{app}.before-{since}")));
         if self.holds(app)? {
@@ -97,7 +131,7 @@ impl Store {
         }
         match is_dump {
             true => write_durably(&self.note(app, "dump"), b"")?,
-            false => self.forget_dump(app)?,
+            false => self.remove_dump_note(app)?,
         }
         fs::rename(new, folder)?;
         write_durably(&self.note(app, "restored"), since.to_string().as_bytes())
@@ -105,10 +139,10 @@ impl Store {
 
     /// Whether the folder of an app has a backup that the app is still to read.
     pub fn has_dump(&self, app: &Name) -> bool {
-        self.note(app, "dump").exists()
+        self.content(app) != Content::Data
     }
 
-    pub fn forget_dump(&self, app: &Name) -> io::Result<()> {
+    fn remove_dump_note(&self, app: &Name) -> io::Result<()> {
         match fs::remove_file(self.note(app, "dump")) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             removed => removed.and_then(|()| File::open(&self.folder)?.sync_all()),
@@ -119,7 +153,7 @@ impl Store {
     pub fn note_preview(&self, app: &Name, is_preview: bool) -> io::Result<()> {
         let note = self.note(app, PREVIEW);
         match (is_preview, note.exists()) {
-            (true, false) if !self.holds(app)? => {
+            (true, false) if !self.holds(app)? && self.paths()?.get(app).is_none_or(|all| all.len() == 1) => {
                 DirBuilder::new()
                     .recursive(true)
                     .mode(0o700)
@@ -147,24 +181,18 @@ impl Store {
             .collect()
     }
 
-    /// Removes the folder of a preview that is gone.
+    /// Removes the directories of a preview that is gone.
     pub fn remove_preview(&self, app: &Name) -> io::Result<()> {
-        match fs::remove_dir_all(self.of(app)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
-            _ => self.note_preview(app, false),
-        }
+        self.remove(app)?;
+        self.note_preview(app, false)
     }
 
-    /// Removes the directory of an app, and those that restores have set aside.
+    /// Removes all directories of an app.
     pub fn remove(&self, app: &Name) -> io::Result<()> {
-        let set_aside = format!("{app}.before-");
-        for entry in fs::read_dir(&self.folder).into_iter().flatten().flatten() {
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if name == app.0 || name.starts_with(&set_aside) {
-                fs::remove_dir_all(entry.path())?;
-            }
+        for (path, _) in self.paths()?.remove(app).unwrap_or_default() {
+            remove_tree(&path)?;
         }
-        self.forget_dump(app)
+        self.remove_dump_note(app)
     }
 
     /// The id stored beside the data; created on first use.
@@ -204,17 +232,10 @@ impl Store {
 
     /// Whether an app has written something.
     pub fn holds(&self, app: &Name) -> io::Result<bool> {
-        match fs::read_dir(self.of(app)) {
-            Ok(mut entries) => Ok(entries
-                .find(|it| !it.as_ref().is_ok_and(|it| it.file_name() == APART))
-                .transpose()?
-                .is_some()),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(false),
-            Err(error) => Err(error),
-        }
+        has_data(&self.of(app))
     }
 
-    /// The differences between this machine and the log, whose apps and their data are in `known`.
+    /// Below feature level 12: the differences between this machine and the log, whose apps and their data are in `known`.
     pub fn reports<'a>(
         &self,
         node: onward_statemachine::NodeId,

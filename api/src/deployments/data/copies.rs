@@ -1,0 +1,190 @@
+//! `/v1/apps/{app}/data/copies`: the directories that the nodes have of an app.
+
+use super::alarms;
+use crate::convert::time;
+use crate::deployments::missing;
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::endpoints::endpoints;
+use crate::server::params::Read;
+use crate::server::problem::{Coded, PATH_INVALID, Problem};
+use crate::server::request::{Call, Fresh, Json, Params, Path};
+use crate::wire::app_data::{Checkpoint, Copies, DataCopy};
+use futures::future::join_all;
+use onward_statemachine::Millis;
+use onward_statemachine::deployments::agents;
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{
+    self, Data, Directories, Directory, DirectoryCommand, Kind, Order, Problem as DataProblem, Usage,
+};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
+
+const PREFIX_CHARS_MIN: usize = 4;
+
+endpoints! {
+    tag "deployments";
+
+    /// List all copies of an app's data
+    APP_DATA_COPIES => list, Named(Read, App), query<Read>, answer<Copies>;
+    /// Switch an app to another copy of its data (stops and restarts the app)
+    APP_DATA_COPY_USE => use_copy, Named(Write, App), writes, done;
+    /// Delete a copy of an app's data
+    APP_DATA_COPY_DELETE => delete, Named(Write, App), writes, done;
+    /// Undo the last restore of an app's data, or cancel the one in progress
+    APP_DATA_UNDO => undo, Named(Write, App), writes, done;
+    /// Keep a backup of data that the caller is about to overwrite, as the target of an undo
+    APP_DATA_CHECKPOINT => checkpoint, Named(Write, App), writes, body<Checkpoint>, done;
+    /// End the alarms about an app's data that need no repair
+    APP_DATA_ACKNOWLEDGE => acknowledge, Named(Write, App), writes, done;
+}
+
+fn state(row: &Directories, copy: &Directory) -> &'static str {
+    match (row.is_current(copy.id()), row.problem()) {
+        (true, None) => "current",
+        (true, Some(DataProblem::Empty)) => "empty",
+        _ if copy.order == Some(Order::Delete) => "deleting",
+        _ if matches!(copy.observed.kind, Kind::Temporary { .. }) => "temporary",
+        _ if row.is_unexpected(copy) => "unexpected",
+        _ => "superseded",
+    }
+}
+
+fn copies(data: Option<Data>, row: &Directories, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
+    let mut copies = Vec::from_iter(row.copies.iter().map(|copy| {
+        // An app may have written to the directory in place since its node reported it.
+        let recorded = copy
+            .observed
+            .usage
+            .filter(|_| copy.observed.kind != Kind::InPlace);
+        let usage = measured.get(&copy.id()).copied().or(recorded);
+        DataCopy {
+            copy: copy.id().to_string(),
+            generation: copy.observed.identity.generation,
+            state: state(row, copy).to_owned(),
+            node: copy.node.0,
+            path: copy.observed.path.clone(),
+            size: usage.map(|usage| usage.bytes),
+            written_at: usage
+                .map(|it| it.written_at)
+                .filter(|at| *at != Millis(0))
+                .map(time),
+        }
+    }));
+    copies.sort_by_key(|copy| (copy.state != "current", Reverse(copy.written_at)));
+    let is_listed = row.current.is_some_and(|current| row.copy(current.id).is_some());
+    if let Some(data) = data.filter(|_| !is_listed) {
+        // Kubernetes and agents of earlier releases report no identity.
+        let unlisted = DataCopy {
+            copy: row.current.map(|it| it.id.to_string()).unwrap_or_default(),
+            generation: row.current.map_or(0, |it| it.generation),
+            state: if row.current.is_some() {
+                "missing"
+            } else {
+                "current"
+            }
+            .to_owned(),
+            node: data.node.0,
+            path: data.path,
+            size: None,
+            written_at: None,
+        };
+        copies.insert(0, unlisted);
+    }
+    copies
+}
+
+async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
+    let name = Name(name);
+    let found = app.read(read.fresh, |view| {
+        let data = data::get(view, &name)?;
+        let row = data::directories(view, &name)?;
+        let mut texts = alarms::stray_data(view, &name, &row)?;
+        if let Some(data) = &data {
+            texts.extend(alarms::critical(view, &name, data, &row)?);
+        }
+        let is_known = data.is_some() || !row.copies.is_empty() || apps::get(view, &name)?.is_some();
+        Ok(is_known.then_some((data, row, texts)))
+    });
+    let found = found.await?.or_else(|| missing(&name))?;
+    let nodes = BTreeSet::from_iter(found.value.1.copies.iter().map(|copy| copy.node));
+    let mut measured = BTreeMap::new();
+    if let Some(apps) = &app.dependencies.apps {
+        let requests = nodes.into_iter().map(|node| apps.data_usage(node, name.clone()));
+        measured.extend(join_all(requests).await.into_iter().flatten());
+    }
+    let listed = found.map(|(data, row, alarms)| Copies {
+        copies: copies(data, &row, &measured),
+        alarms,
+    });
+    listed.answer()
+}
+
+/// The copy whose ID begins with `prefix`.
+async fn find(app: &App, name: &Name, prefix: &str) -> Result<Directory, Problem> {
+    let row = app.read(Fresh::default(), |view| data::directories(view, name));
+    let mut copies = row.await?.value.copies;
+    copies.retain(|copy| copy.id().to_string().starts_with(prefix));
+    if copies.len() > 1 || prefix.len() < PREFIX_CHARS_MIN {
+        return Err(PATH_INVALID.because(format!(
+            "`{prefix}` does not identify one copy; specify at least {PREFIX_CHARS_MIN} characters of an ID from `onward \
+             app data list {name}`"
+        )));
+    }
+    let refusal = data::Refusal::CopyNotFound { app: name.clone() };
+    copies
+        .pop()
+        .ok_or_else(|| refusal.code().because(refusal.to_string()))
+}
+
+async fn use_copy(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
+    let name = Name(name);
+    let id = find(&app, &name, &copy).await?.id();
+    app.propose(call, DirectoryCommand::Use { id }.on(&name))
+        .await?
+        .answer()
+}
+
+async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
+    let name = Name(name);
+    let copy = find(&app, &name, &copy).await?;
+    let is_server = app
+        .dependencies
+        .cluster
+        .status()
+        .servers()
+        .any(|it| it.id == copy.node);
+    let is_agent = app
+        .dependencies
+        .reader
+        .read(|view| agents::get(view, copy.node))
+        .is_some();
+    let command = DirectoryCommand::Delete {
+        id: copy.id(),
+        has_left: !is_server && !is_agent,
+    };
+    app.propose(call, command.on(&name)).await?.answer()
+}
+
+async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    app.propose(call, DirectoryCommand::Undo.on(&Name(name)))
+        .await?
+        .answer()
+}
+
+async fn checkpoint(
+    app: App,
+    Path(name): Path<String>,
+    call: Call,
+    Json(Checkpoint { backup }): Json<Checkpoint>,
+) -> Answer {
+    let command = DirectoryCommand::Checkpoint { backup };
+    app.propose(call, command.on(&Name(name))).await?.answer()
+}
+
+async fn acknowledge(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    app.propose(call, DirectoryCommand::Acknowledge.on(&Name(name)))
+        .await?
+        .answer()
+}

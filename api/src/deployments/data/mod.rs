@@ -1,0 +1,162 @@
+//! `/v1/apps/{app}/data`: the location of an app's data, and running an app without the data that it waits for.
+
+mod alarms;
+pub(crate) mod copies;
+pub(crate) mod stranded;
+
+pub(crate) use alarms::{alarms, critical, warnings};
+
+use crate::convert::{Convert, ConvertFrom, time};
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::endpoints::endpoints;
+use crate::server::problem::codes;
+use crate::server::request::{Call, Path};
+use crate::wire::app_data::{Data, GiveUp};
+use crate::wire::latest::apps::Event;
+use onward_statemachine::Command as AnyCommand;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::{self, DirectoryEvent, Operation, Order};
+
+codes!(data::Refusal {
+    /// The app does not exist.
+    AppNotFound => 404 "app_data_app_not_found",
+    /// The app's persistent data is on another node.
+    Elsewhere => 409 "app_data_elsewhere",
+    /// The app has no recorded persistent data.
+    NotFound => 404 "app_data_not_found",
+    /// The app has not written any persistent data.
+    Empty => 409 "app_data_empty",
+    /// The app backup does not exist.
+    BackupNotFound => 404 "app_data_backup_not_found",
+    /// The app's data is being restored.
+    Restoring => 409 "app_data_restoring",
+    /// The node does not exist or does not run apps.
+    NodeNotFound => 404 "app_data_node_not_found",
+    /// A backup or restore of the app is in progress.
+    Busy => 409 "app_data_busy",
+    /// The copy of the app's data does not exist.
+    CopyNotFound => 404 "app_data_copy_not_found",
+    /// The app's current data cannot be deleted.
+    CopyInUse => 409 "app_data_copy_in_use",
+    /// The copy is empty, is being deleted, or has only temporary files.
+    CopyUnusable => 409 "app_data_copy_unusable",
+    /// The app has no restore that can be undone.
+    NothingToUndo => 409 "app_data_nothing_to_undo",
+    /// The app's latest backup cannot be deleted.
+    LatestBackup => 409 "app_data_latest_backup",
+    /// The app is running with its data, so the data cannot be abandoned.
+    Available => 409 "app_data_available",
+    /// An external database can be restored only while its service app is running.
+    NotRunning => 409 "app_data_not_running",
+});
+
+impl ConvertFrom<data::Data> for Data {
+    fn convert_from(data: data::Data) -> Self {
+        Data {
+            node: data.node.0,
+            path: data.path,
+            waiting_since: data.waiting_since.map(time),
+        }
+    }
+}
+
+impl ConvertFrom<GiveUp> for data::Command {
+    fn convert_from(GiveUp { app }: GiveUp) -> Self {
+        data::Command::GiveUp { app: Name(app) }
+    }
+}
+
+impl ConvertFrom<data::Event> for Event {
+    fn convert_from(event: data::Event) -> Self {
+        match event {
+            data::Event::Found { app, node, path, .. } => Event::DataFound {
+                app: app.0,
+                node: node.0,
+                path,
+            },
+            data::Event::Backups { app, event } => super::backups::event(app, event),
+            data::Event::Directories { app, event } => directory_event(app, event),
+            data::Event::Gone { app } => Event::DataGone { app: app.0 },
+            data::Event::Awaited { app, waits } => Event::DataAwaited { app: app.0, waits },
+            data::Event::GivenUp { app } => Event::DataGivenUp { app: app.0 },
+        }
+    }
+}
+
+fn directory_event(app: Name, event: DirectoryEvent) -> Event {
+    let mut node = None;
+    let mut reason = None;
+    let (step, backup) = match event {
+        DirectoryEvent::Reported { node: reporter, .. } => {
+            node = Some(reporter.0);
+            ("directories_reported", None)
+        }
+        DirectoryEvent::Adopted { .. } => ("directory_adopted", None),
+        DirectoryEvent::Switched { .. } => ("switched", None),
+        DirectoryEvent::Advanced { operation } => match *operation {
+            Operation::Unpack { .. } => ("unpacking", None),
+            Operation::Switch { .. } => ("switching", None),
+            Operation::Trial { .. } => ("checking", None),
+            Operation::Revert { reason: why, .. } => {
+                reason = Some(why);
+                ("reverting", None)
+            }
+            Operation::Load {
+                backup, is_started, ..
+            } => (if is_started { "loading" } else { "saving" }, Some(backup)),
+        },
+        DirectoryEvent::Abandoned => ("abandoned", None),
+        DirectoryEvent::Committed { failover: None, .. } => ("committed", None),
+        DirectoryEvent::Committed {
+            failover: Some(failover),
+            ..
+        } => {
+            node = Some(failover.node.0);
+            ("failed_over", Some(failover.backup))
+        }
+        DirectoryEvent::Ordered { id, order } => {
+            reason = Some(format!("copy {id}"));
+            match order {
+                Order::SetAside => ("copy_set_aside", None),
+                Order::Delete => ("copy_deletion_requested", None),
+            }
+        }
+        DirectoryEvent::Forgotten { id } => {
+            reason = Some(format!("copy {id}"));
+            ("copy_forgotten", None)
+        }
+        DirectoryEvent::BackedUp { backup } => ("latest_of_generation", Some(backup)),
+        DirectoryEvent::GenerationEnded => ("generation_ended", None),
+        DirectoryEvent::RestoredFrom { backup } => ("generation_started", Some(backup)),
+        DirectoryEvent::GenerationResumed { .. } => ("generation_resumed", None),
+        DirectoryEvent::BackupDeleted { backup } => ("deleted", Some(backup)),
+        DirectoryEvent::Acknowledged { .. } => ("acknowledged", None),
+        DirectoryEvent::Emptied { backup } => ("directory_emptied", backup),
+        DirectoryEvent::BackupRejected { backup } => ("rejected", Some(backup)),
+        DirectoryEvent::EvacuationRequested => ("move_requested", None),
+        DirectoryEvent::AbsenceSet { absence: Some(_) } => ("node_left", None),
+        DirectoryEvent::AbsenceSet { absence: None } => ("node_returned", None),
+        DirectoryEvent::Interrupted => ("interrupted", None),
+    };
+    Event::Backups {
+        app: app.0,
+        step: step.to_owned(),
+        backup,
+        node,
+        reason,
+    }
+}
+
+endpoints! {
+    tag "deployments";
+
+    /// Abandon an app's unavailable data so that the app can start without it
+    APP_DATA_GIVE_UP => give_up,
+        Named(Write, App), writes, done;
+}
+
+async fn give_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    let command = GiveUp { app: name }.convert();
+    app.propose(call, AnyCommand::AppData(command)).await?.answer()
+}

@@ -1,0 +1,179 @@
+//! `/v1/nodes/{node}/data`: the check that precedes taking a node out of service, and moving its data away.
+
+use crate::convert::time;
+use crate::server::answer::Answer;
+use crate::server::app::App;
+use crate::server::endpoints::endpoints;
+use crate::server::params::{Read, query};
+use crate::server::problem::{self, NODE_HAS_DATA, Problem};
+use crate::server::request::{Call, Fresh, Params, Path};
+use crate::wire::app_data::{NodeData, StrandedApp};
+use onward_node::{Proposal, ProposeError};
+use onward_statemachine::deployments::data::{self, DirectoryCommand, StrandedData};
+use onward_statemachine::deployments::{agents, nodes};
+use onward_statemachine::{Actor, Command, NodeId, system};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The maximum number of apps that a refusal names.
+const NAMES_MAX: usize = 20;
+/// The maximum number of apps in one entry.
+const BATCH_MAX: usize = 500;
+/// How long a server may take to learn that its site is now the active one.
+const ACTIVATION_TIME: Duration = Duration::from_secs(5);
+
+endpoints! {
+    tag "deployments";
+
+    /// List the app data that would be stranded if a node were taken out of service
+    NODE_DATA => list, Only(Read, Cluster), query<Read>, answer<NodeData>;
+    /// Drain a node, and move its app data to other nodes (stops and restarts those apps)
+    NODE_EVACUATE => evacuate, All(Write, Cluster), writes, done;
+}
+
+query! {
+    LeaveData {
+        /// Set to `true` to continue even if app data stays behind on the node.
+        leave_data: Option<bool>,
+    }
+}
+
+async fn find(app: &App, nodes: &BTreeSet<NodeId>) -> Result<Vec<StrandedData>, Problem> {
+    Ok(app
+        .read(Fresh::default(), |view| data::stranded(view, nodes))
+        .await?
+        .value)
+}
+
+fn names(stranded: &[StrandedData]) -> String {
+    let name = |data: &StrandedData| match data.backed_up_at {
+        Some(at) => format!(
+            "`{}` (last backup {})",
+            data.app,
+            time(at).0.format("%Y-%m-%d %H:%M UTC")
+        ),
+        None => format!("`{}` (no backup of its current data)", data.app),
+    };
+    let mut names = Vec::from_iter(stranded.iter().take(NAMES_MAX).map(name));
+    if stranded.len() > NAMES_MAX {
+        names.push(format!("{} more apps", stranded.len() - NAMES_MAX));
+    }
+    names.join(", ")
+}
+
+impl LeaveData {
+    pub(crate) fn is_set(&self) -> bool {
+        self.leave_data == Some(true)
+    }
+
+    /// Refuses to let a node leave the cluster with app data, unless the request allows that.
+    pub(crate) async fn check(&self, app: &App, node: NodeId) -> Result<(), Problem> {
+        if self.is_set() {
+            return Ok(());
+        }
+        let stranded = find(app, &BTreeSet::from([node])).await?;
+        if stranded.is_empty() {
+            return Ok(());
+        }
+        Err(NODE_HAS_DATA.because(format!(
+            "node {node} stores the data of {}; move the data first with `onward node drain {node} --move-data`, or pass \
+             --leave-data (`leave_data=true`) to leave it on that machine, where the apps cannot use it",
+            names(&stranded)
+        )))
+    }
+
+    /// The data that a planned switch takes along from the servers of the old site.
+    pub(crate) async fn to_carry(
+        &self,
+        app: &App,
+        old: &BTreeSet<NodeId>,
+    ) -> Result<Vec<StrandedData>, Problem> {
+        if self.is_set() {
+            return Ok(Vec::new());
+        }
+        let mut stranded = find(app, old).await?;
+        let level = app.dependencies.reader.read(system::gate).feature_level;
+        let obstacle = if level < data::DIRECTORIES_FEATURE_LEVEL {
+            "the cluster is below feature level 12; finish the upgrade"
+        } else if stranded.iter().any(|data| data.is_unreachable) {
+            stranded.retain(|data| data.is_unreachable);
+            "it is on a server that is unreachable; start that server"
+        } else {
+            return Ok(stranded);
+        };
+        if stranded.is_empty() {
+            return Ok(stranded);
+        }
+        Err(NODE_HAS_DATA.because(format!(
+            "cannot move the data of {} to the standby site: {obstacle}, or pass --leave-data (`leave_data=true`) to \
+             switch without the data",
+            names(&stranded)
+        )))
+    }
+}
+
+/// Tells the scheduler to move this data off its nodes, which are drained or observers.
+pub(crate) async fn carry(app: &App, actor: &Actor, stranded: &[StrandedData]) -> Result<(), Problem> {
+    let dependencies = &app.dependencies;
+    let deadline = tokio::time::Instant::now() + ACTIVATION_TIME;
+    for some in stranded.chunks(BATCH_MAX) {
+        let leave = |data: &StrandedData| DirectoryCommand::Evacuate.on(&data.app);
+        let command = Command::Batch(some.iter().map(leave).collect());
+        loop {
+            let proposal = Proposal::new(actor.clone(), command.clone());
+            match dependencies
+                .proposer
+                .propose(proposal, dependencies.limits.deadline_ms)
+                .await
+            {
+                Ok(_) => break,
+                Err(ProposeError::Observer) if tokio::time::Instant::now() < deadline => {
+                    tokio::time::sleep(Duration::from_millis(50)).await;
+                }
+                Err(error) => return Err(problem::not_proposed(&error)),
+            }
+        }
+    }
+    Ok(())
+}
+
+async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> Answer {
+    let found = app.read(read.fresh, |view| {
+        let stranded = data::stranded(view, &BTreeSet::from([NodeId(node)]))?;
+        let apps = stranded.into_iter().map(|data| StrandedApp {
+            app: data.app.0,
+            running: data.is_running,
+            backed_up_at: data.backed_up_at.map(time),
+            moving: data.is_moving,
+            failure: data.failure,
+        });
+        Ok(NodeData { apps: apps.collect() })
+    });
+    found.await?.answer()
+}
+
+async fn evacuate(app: App, Path(node): Path<u64>, call: Call) -> Answer {
+    let node = NodeId(node);
+    let stranded = find(&app, &BTreeSet::from([node])).await?;
+    let is_kubernetes = app
+        .dependencies
+        .reader
+        .read(|view| agents::kubernetes::get(view, node))
+        .is_some();
+    if !stranded.is_empty() && (is_kubernetes || stranded.iter().any(|data| data.is_unreachable)) {
+        let obstacle = if is_kubernetes {
+            "a Kubernetes cluster"
+        } else {
+            "unreachable"
+        };
+        return Err(NODE_HAS_DATA.because(format!(
+            "cannot move the data of {}, because node {node} is {obstacle}",
+            names(&stranded)
+        )));
+    }
+    let actor = call.actor.clone();
+    let drain = Command::Nodes(nodes::Command::Drain { node });
+    let done = app.propose(call, drain).await?;
+    carry(&app, &actor, &stranded).await?;
+    done.answer()
+}

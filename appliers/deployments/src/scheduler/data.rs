@@ -1,0 +1,282 @@
+//! Plans the next step for an app's data: backups, the steps of restores and moves, evacuation and failover.
+
+use super::plan::{Observed, Planner};
+use crate::state::App;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::{
+    self, Absence, BackupCommand, DirectoryCommand, Operation, Purpose, Restoring,
+};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::{Command, NodeId, Revision};
+
+/// How long a failover that has failed waits for its next try, in ms.
+const AGAIN_MS: u64 = 60_000;
+/// How long a restore into an external database may wait for its hook, in ms. The app keeps writing meanwhile.
+const LOAD_DELAY_MS_MAX: u64 = 60_000;
+
+pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
+    let mut step = Step {
+        observed: planner.observed,
+        planner,
+        name,
+        app,
+    };
+    let commands = [step.absence(), step.next()];
+    for command in commands.into_iter().flatten() {
+        planner.push(name, command);
+    }
+}
+
+/// Whether a restore or a switch needs a node that is unreachable. The app is not stopped for it.
+pub(super) fn is_about_to_fail(observed: &Observed, app: &App) -> bool {
+    let node = app.backups.restoring.as_ref().and_then(|it| it.node);
+    app.backups.holds_app()
+        && matches!(
+            app.directories.operation,
+            Some(Operation::Unpack { .. } | Operation::Switch { .. })
+        )
+        && node.is_some_and(|node| !observed.in_contact(node))
+}
+
+struct Step<'a, 'b> {
+    planner: &'a mut Planner<'b>,
+    observed: &'b Observed,
+    name: &'a Name,
+    app: &'a App,
+}
+
+impl Step<'_, '_> {
+    /// The node with the app's data, if it is reachable.
+    fn home(&self) -> Option<NodeId> {
+        self.app.home().filter(|node| self.observed.in_contact(*node))
+    }
+
+    /// The best node for the app's data, other than its present one.
+    fn destination(&self) -> Option<NodeId> {
+        let process = self.app.process(&self.app.next);
+        self.planner.placer.for_data(self.app, &process)
+    }
+
+    fn absence(&self) -> Option<Command> {
+        let node = self.app.home().filter(|_| self.planner.can_revert)?;
+        let recorded = self.app.directories.absence;
+        let is_known = self.observed.contacts.contains_key(&node)
+            || self.planner.placer.nodes.agents.contains_key(&node);
+        let absence = match recorded {
+            _ if self.observed.in_contact(node) => None,
+            Some(Absence::NotRejoined) => recorded,
+            _ => (!is_known).then_some(Absence::Removed),
+        };
+        (absence != recorded).then(|| DirectoryCommand::SetAbsence { absence }.on(self.name))
+    }
+
+    fn next(&mut self) -> Option<Command> {
+        let app = self.app;
+        if let Some(asked) = app
+            .backups
+            .asked
+            .filter(|_| !is_about_to_fail(self.observed, app))
+        {
+            let reason = if app.is_external && !app.running {
+                format!(
+                    "backup failed: the add-on's service app is stopped; run `onward app start {}`",
+                    self.name
+                )
+            } else {
+                "backup failed: the node that stores the app's data is unreachable, or the data no longer exists".to_owned()
+            };
+            return self.home().is_none().then(|| self.fail(asked, &reason));
+        }
+        match (&app.directories.operation, &app.backups.restoring) {
+            (&Some(Operation::Trial { purpose, since, .. }), _) => self.trial(purpose, since),
+            (
+                &Some(Operation::Load {
+                    saved, is_started, ..
+                }),
+                _,
+            ) => self.load(saved?, is_started),
+            (Some(Operation::Revert { .. }), Some(restoring)) => self.once_stopped(restoring),
+            (operation, Some(restoring)) => self.restore(operation.as_ref(), restoring),
+            (_, None) if self.home().is_none() => self.fail_over(),
+            (None, None) if app.is_external && app.directories.problem().is_some() => {
+                let app = self.name.clone();
+                Some(Command::AppData(data::Command::GiveUp { app }))
+            }
+            (_, None) => self.evacuate().or_else(|| self.back_up()),
+        }
+    }
+
+    fn fail(&self, asked: Revision, reason: &str) -> Command {
+        let reason = reason.to_owned();
+        BackupCommand::Fail { asked, reason }.on(self.name)
+    }
+
+    fn once_stopped(&self, restoring: &Restoring) -> Option<Command> {
+        let app = self.app;
+        let since = restoring.since;
+        (app.live.is_empty() && app.runs.is_empty() && app.rollout.is_none())
+            .then(|| DirectoryCommand::Stopped { since }.on(self.name))
+    }
+
+    /// The steps before the switch. `operation` is `None` below feature level 12.
+    fn restore(&mut self, operation: Option<&Operation>, restoring: &Restoring) -> Option<Command> {
+        let app = self.app;
+        if restoring.is_loaded {
+            let is_to_start = app.running
+                && app.serving.release.is_some()
+                && app.serving.active.is_empty()
+                && !app.is_asleep();
+            let is_lost = restoring.node.is_some_and(|node| !self.observed.in_contact(node));
+            return (is_lost || !is_to_start).then(|| BackupCommand::Resumed.on(self.name));
+        }
+        let fail =
+            |reason: String| Some(self.fail(restoring.since, &format!("{reason}; nothing was changed")));
+        if let Some(node) = restoring.node.filter(|node| !self.observed.in_contact(*node)) {
+            return fail(format!("node {node} is unreachable"));
+        }
+        if let Some(Operation::Unpack { purpose } | Operation::Switch { purpose, .. }) = operation
+            && matches!(purpose, Purpose::Failover { .. })
+            && let Some(node) = self.home()
+        {
+            return fail(format!(
+                "the failover was canceled, because node {node} has returned"
+            ));
+        }
+        if let Some(Operation::Switch { .. }) = operation {
+            return self.once_stopped(restoring);
+        }
+        if restoring.node.is_some() {
+            return None;
+        }
+        match self.home().or_else(|| self.destination()) {
+            None => fail("no node can run the app".to_owned()),
+            node => {
+                let backup = restoring.backup;
+                Some(BackupCommand::Restore { backup, node }.on(self.name))
+            }
+        }
+    }
+
+    /// The first replica that serves or fails decides.
+    fn trial(&self, purpose: Purpose, since: Revision) -> Option<Command> {
+        let app = self.app;
+        let commit = Some(DirectoryCommand::Commit { since }.on(self.name));
+        if !app.serving.active.is_empty() {
+            return commit;
+        }
+        if !app.running || app.serving.release.is_none() {
+            if !purpose.is_dump() {
+                return commit;
+            }
+            // Only a replica can load the dump, so the trial lasts until the app starts.
+            return app
+                .backups
+                .restoring
+                .as_ref()
+                .map(|_| BackupCommand::Resumed.on(self.name));
+        }
+        let restart = app.rollout.as_ref().map(|(_, rollout)| rollout);
+        let failed = restart.filter(|it| it.kind.runs_again() && it.failures > 0);
+        let reason = if let Some(rollout) = failed {
+            rollout.reason.clone().unwrap_or_default()
+        } else if self.home().is_none() {
+            format!("node {} is unreachable", app.home()?)
+        } else if !self.planner.pending.is_empty() {
+            self.planner.pending.join("; ")
+        } else {
+            let wake = instances::Command::Wake {
+                app: self.name.clone(),
+                cause: "a check of its new data".to_owned(),
+            };
+            return app.is_asleep().then_some(Command::Instances(wake));
+        };
+        Some(DirectoryCommand::Revert { since, reason }.on(self.name))
+    }
+
+    /// The add-on applier loads the dump. This only ends a load that it cannot finish.
+    fn load(&self, saved: u64, is_started: bool) -> Option<Command> {
+        let runs = self
+            .app
+            .serving
+            .active
+            .iter()
+            .any(|it| self.observed.in_contact(it.node));
+        let waited_ms = self.observed.now.since(self.app.backups.get(saved)?.at);
+        let failure = if is_started {
+            (!runs).then(|| crate::addons::interrupted(saved))?
+        } else {
+            (!runs || waited_ms > LOAD_DELAY_MS_MAX)
+                .then(|| "the add-on's hook did not start; nothing was changed".to_owned())?
+        };
+        let failure = Some(failure);
+        Some(DirectoryCommand::FinishLoad { saved, failure }.on(self.name))
+    }
+
+    fn fail_over(&self) -> Option<Command> {
+        let (app, observed) = (self.app, self.observed);
+        let data = app.data.as_ref()?;
+        // Any other node is absent on purpose, or has not had the chance to return, and its data is intact.
+        let is_in_service = self.planner.placer.nodes.agents.contains_key(&data.node)
+            || (observed.contacts.contains_key(&data.node) && !observed.observers.contains(&data.node));
+        let has_failed =
+            (is_in_service && app.directories.absence.is_none()) || observed.abandoned.contains(&data.node);
+        let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
+        let is_due = observed.now.since(data.waiting_since?) >= observed.lost_after_ms
+            && failed_at.is_none_or(|at| observed.now.since(at) >= AGAIN_MS);
+        if !(app.running && app.backup.failover && !app.is_external && has_failed && is_due) {
+            return None;
+        }
+        let backup = Some(app.directories.failover_backup(&app.backups)?.number);
+        let node = self.destination()?;
+        Some(if self.planner.can_revert {
+            DirectoryCommand::FailOver { node }.on(self.name)
+        } else {
+            let node = Some(node);
+            BackupCommand::Restore { backup, node }.on(self.name)
+        })
+    }
+
+    fn evacuate(&mut self) -> Option<Command> {
+        let (name, app) = (self.name, self.app);
+        let home = self.home().filter(|_| self.planner.can_revert && !app.deleting)?;
+        let is_observer = self.observed.observers.contains(&home);
+        if !is_observer && !self.planner.placer.nodes.drained.contains(&home) {
+            return None;
+        }
+        if !app.directories.is_leaving && !app.is_external {
+            if is_observer {
+                self.planner.plan.alarms.push(format!(
+                    "app `{name}` stores its data on observer {home}, outside the active site: run `onward app move {name} NODE`"
+                ));
+            }
+            return None;
+        }
+        let Some(node) = self.destination() else {
+            self.planner.plan.alarms.push(format!(
+                "the data of app `{name}` cannot leave node {home}, because no other node can run the app; see `onward node list`"
+            ));
+            return None;
+        };
+        // Each app is stopped while it moves, so the apps of one node take turns.
+        self.planner
+            .evacuating
+            .insert(home)
+            .then(|| BackupCommand::Move { node }.on(name))
+    }
+
+    fn back_up(&self) -> Option<Command> {
+        let app = self.app;
+        let every_ms = u64::from(app.backup.every_s?) * 1000;
+        let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
+        let last = app.backups.kept.last().map(|backup| backup.at).max(failed_at);
+        let is_due = last.is_none_or(|at| self.observed.now.since(at) >= every_ms);
+        // An app that sleeps gets one more backup, for what it wrote before.
+        let slept_at = app
+            .scaling
+            .as_ref()
+            .filter(|_| app.is_asleep() && app.live.is_empty())
+            .map(|it| it.since);
+        (is_due && (!app.serving.active.is_empty() || slept_at > last))
+            .then(|| BackupCommand::Ask.on(self.name))
+    }
+}

@@ -1,0 +1,310 @@
+//! The data directories of an app: which one is current, which copies the nodes have, and what is being done to them.
+
+use super::{Backup, Backups, Data, UPLOADED};
+use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, View};
+use crate::deployments::apps::Name;
+use crate::keys;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// The feature level from which data directories have identities, and restores can be reverted.
+pub const DIRECTORIES_FEATURE_LEVEL: u32 = 12;
+/// The maximum number of directories of one app that one node reports.
+pub const REPORTED_MAX: usize = 100;
+/// The maximum number of names in [`Kind::Temporary`].
+pub const FILE_NAMES_MAX: usize = 3;
+
+/// What a marker file in a data directory says about it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Identity {
+    /// Names one directory on one disk.
+    pub id: Uuid,
+    /// Rises whenever other data replaces the app's data. A move keeps the generation.
+    pub generation: u64,
+}
+
+/// A directory as its node reports it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Observation {
+    pub identity: Identity,
+    pub path: String,
+    pub kind: Kind,
+    pub is_empty: bool,
+    /// As of the report; `None` if measuring took too long.
+    pub usage: Option<Usage>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Kind {
+    /// At the path that the app gets as `$DATA_DIR`.
+    InPlace,
+    /// Where no replica uses it.
+    SetAside,
+    /// Database files from the temporary directories of replicas, with the names of the first few.
+    Temporary { files: Vec<String> },
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Usage {
+    pub bytes: u64,
+    /// The latest modification time of a file, by the node's clock.
+    pub written_at: Millis,
+}
+
+/// One copy of an app's data.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Directory {
+    pub observed: Observation,
+    /// The ID of the parent directory, which stays the same if the machine joins again as another node.
+    pub store: Uuid,
+    pub node: NodeId,
+    pub order: Option<Order>,
+}
+
+/// A recorded decision about a directory. It applies only to the generation that the directory had at the time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Order {
+    SetAside,
+    Delete,
+}
+
+/// Why the current directory cannot be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Problem {
+    Missing,
+    Empty,
+    /// Other data has replaced it, but the state does not show that. It was restored from an older backup.
+    Superseded,
+}
+
+impl Problem {
+    /// Completes a sentence about the directory, with advice.
+    pub fn explain(self, app: &Name) -> String {
+        match self {
+            Problem::Missing => format!(
+                "is missing or was replaced: check that its disk is mounted; otherwise see `onward app data list \
+                 {app}`, or run `onward app restore {app}` or `onward app start {app} --without-data`"
+            ),
+            Problem::Empty => format!(
+                "is unexpectedly empty: run `onward app restore {app}`; if the app empties the directory itself, run \
+                 `onward app data acknowledge {app}`"
+            ),
+            Problem::Superseded => format!(
+                "was superseded by another copy, which may be on a node that has not joined since the cluster was \
+                 restored: once all nodes have joined, see `onward app data list {app}`, and choose the latest copy \
+                 with `onward app data use {app} COPY`"
+            ),
+        }
+    }
+}
+
+/// Why the node that has the data is absent, if it has not simply failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Absence {
+    /// It has not joined since the cluster was restored.
+    NotRejoined,
+    Removed,
+}
+
+/// The writes that an automatic failover has left behind.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Failover {
+    /// The node that failed.
+    pub node: NodeId,
+    pub backup: u64,
+    pub lost_from: Millis,
+    pub lost_until: Millis,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Purpose {
+    Restore {
+        is_dump: bool,
+    },
+    Failover {
+        is_dump: bool,
+        failover: Failover,
+    },
+    Move,
+    /// A switch to a directory that already exists.
+    Use,
+}
+
+impl Purpose {
+    /// Whether the new directory has only a dump, which a replica must load.
+    pub fn is_dump(self) -> bool {
+        matches!(
+            self,
+            Purpose::Restore { is_dump: true } | Purpose::Failover { is_dump: true, .. }
+        )
+    }
+}
+
+/// The data from before a switch.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Previous {
+    pub data: Option<Data>,
+    pub identity: Option<Identity>,
+    pub was_usable: bool,
+    pub last_backup: Option<u64>,
+    pub origin: Option<u64>,
+}
+
+/// The steps by which other data replaces an app's data: `Unpack`, `Switch`, `Trial` and, if the app does not start, `Revert`.
+/// A database on an external server has only `Load`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Operation {
+    /// The app stops, and a node unpacks a backup into a new directory.
+    Unpack { purpose: Purpose },
+    /// Once the app has stopped, this directory becomes the current one. Without a directory, the app has no data.
+    Switch { purpose: Purpose, to: Option<Uuid> },
+    /// The app starts on the new directory, and has not served yet.
+    Trial {
+        purpose: Purpose,
+        previous: Previous,
+        since: Revision,
+    },
+    /// Once the app has stopped, it returns to its previous data.
+    Revert {
+        previous: Previous,
+        /// Whether nothing but the failed start has written to the new directory.
+        is_disposable: bool,
+        reason: String,
+    },
+    /// The present data is backed up as `saved`. Then the add-on's hook loads `backup`, at most once.
+    Load {
+        backup: u64,
+        saved: Option<u64>,
+        is_started: bool,
+    },
+}
+
+/// Where the data from before the last restore is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Undo {
+    Directory(Uuid),
+    Backup(u64),
+}
+
+/// The directories of one app. The row outlives the app, as they do.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Directories {
+    /// The directory at the place that [`Data`] names; `None` until its node has reported an identity.
+    pub current: Option<Identity>,
+    /// Whether the node has yet to move the current directory into place.
+    pub is_installing: bool,
+    /// Whether a user has confirmed that the app empties its own directory.
+    pub may_be_empty: bool,
+    /// Whether the directory was found empty, even if the app has written to it since, until a user acknowledges that.
+    pub was_emptied: bool,
+    /// While `was_emptied` is set, the last backup from before.
+    pub backup_before_emptied: Option<u64>,
+    pub last_generation: u64,
+    /// Including the current directory.
+    pub copies: Vec<Directory>,
+    pub operation: Option<Operation>,
+    pub undo: Option<Undo>,
+    /// The latest backup of the current generation.
+    pub last_backup: Option<u64>,
+    /// The backup from which the current generation was restored.
+    pub origin: Option<u64>,
+    /// The last backup of each earlier generation. Only a user deletes these.
+    pub final_backups: BTreeSet<u64>,
+    /// The uploaded backups whose restore failed or was undone. They are never the default.
+    pub rejected_backups: BTreeSet<u64>,
+    /// The last failover, until a user acknowledges it.
+    pub failover: Option<Failover>,
+    /// Whether the data is to move away as soon as its node is drained or an observer.
+    pub is_leaving: bool,
+    pub absence: Option<Absence>,
+}
+
+impl Observation {
+    /// Whether both are the same apart from their usage, which changes all the time.
+    pub fn matches(&self, other: &Observation) -> bool {
+        (self.identity, &self.path, &self.kind, self.is_empty)
+            == (other.identity, &other.path, &other.kind, other.is_empty)
+    }
+}
+
+impl Directory {
+    pub fn id(&self) -> Uuid {
+        self.observed.identity.id
+    }
+}
+
+impl Directories {
+    pub fn copy(&self, id: Uuid) -> Option<&Directory> {
+        self.copies.iter().find(|copy| copy.id() == id)
+    }
+
+    pub fn is_current(&self, id: Uuid) -> bool {
+        self.current.is_some_and(|current| current.id == id)
+    }
+
+    pub fn next_generation(&self) -> u64 {
+        self.last_generation.saturating_add(1)
+    }
+
+    pub fn problem(&self) -> Option<Problem> {
+        let current = self.current?;
+        let Some(Directory { observed, .. }) = self.copy(current.id) else {
+            return Some(Problem::Missing);
+        };
+        if !self.is_installing && (observed.kind != Kind::InPlace || observed.identity != current) {
+            return Some(Problem::Superseded);
+        }
+        (observed.is_empty && !self.may_be_empty).then_some(Problem::Empty)
+    }
+
+    /// Whether an app may have written to a directory that the state does not account for.
+    pub fn is_unexpected(&self, copy: &Directory) -> bool {
+        copy.observed.kind == Kind::InPlace
+            && !copy.observed.is_empty
+            && copy.order.is_none()
+            && !self.is_current(copy.id())
+    }
+
+    /// The latest backup of the current generation. Backups from earlier feature levels belong to the first one.
+    pub fn latest_own_backup<'a>(&self, backups: &'a Backups) -> Option<&'a Backup> {
+        match self.last_backup {
+            Some(number) => backups.get(number),
+            None if self.final_backups.is_empty() => backups.kept.iter().rfind(|it| it.node != UPLOADED),
+            None => None,
+        }
+    }
+
+    /// The backup that a restore chooses by default.
+    pub fn default_backup(&self, backups: &Backups) -> Option<u64> {
+        let numbers = || backups.kept.iter().map(|it| it.number);
+        numbers()
+            .find(|it| self.was_emptied && Some(*it) == self.backup_before_emptied)
+            .or_else(|| numbers().rfind(|it| !self.rejected_backups.contains(it)))
+            .or_else(|| numbers().next_back())
+    }
+
+    /// The backup from which a failover starts: the latest, or the one from which the current data was restored.
+    pub fn failover_backup<'a>(&self, backups: &'a Backups) -> Option<&'a Backup> {
+        self.latest_own_backup(backups)
+            .or_else(|| backups.get(self.origin?))
+    }
+
+    /// The data to which the operation in progress may return.
+    pub fn previous(&self) -> Option<&Previous> {
+        match &self.operation {
+            Some(Operation::Trial { previous, .. } | Operation::Revert { previous, .. }) => Some(previous),
+            _ => None,
+        }
+    }
+}
+
+pub(super) const DIRECTORIES: Table<Name, Directories> = Table::new(keys::APP_DIRECTORIES, "app directories");
+
+pub fn directories(view: &dyn View, app: &Name) -> Result<Directories, Fault> {
+    Ok(DIRECTORIES.get(view, app)?.unwrap_or_default())
+}
+
+pub fn all_directories(view: &dyn View) -> Result<Vec<(Name, Directories)>, Fault> {
+    DIRECTORIES.list(view, &Range::all(), usize::MAX)
+}

@@ -1,0 +1,228 @@
+//! Changes to the directories of an app.
+
+use super::backups::{BACKUPS, backups};
+use super::directories::*;
+use super::types::get;
+use crate::core::{Fault, NodeId, Txn};
+use crate::deployments::apps::Name;
+use serde::{Deserialize, Serialize};
+use uuid::Uuid;
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DirectoryEvent {
+    /// These are all directories of the app that a node has.
+    Reported {
+        store: Uuid,
+        node: NodeId,
+        directories: Vec<Observation>,
+    },
+    /// The directory that the app already uses has this identity.
+    Adopted {
+        identity: Identity,
+    },
+    /// Another directory is the current one, and the former one is to be set aside.
+    Switched {
+        to: Option<Identity>,
+        is_installing: bool,
+    },
+    /// An operation began, or reached its next step.
+    Advanced {
+        operation: Box<Operation>,
+    },
+    /// The operation ended without an effect on the data.
+    Abandoned,
+    /// The operation is complete.
+    Committed {
+        undo: Option<Undo>,
+        failover: Option<Failover>,
+    },
+    Ordered {
+        id: Uuid,
+        order: Order,
+    },
+    /// The node of a directory has left the cluster.
+    Forgotten {
+        id: Uuid,
+    },
+    BackedUp {
+        backup: u64,
+    },
+    /// The latest backup is the last of its generation.
+    GenerationEnded,
+    /// The current generation begins with the data of this backup.
+    RestoredFrom {
+        backup: u64,
+    },
+    /// A revert continues the previous generation.
+    GenerationResumed {
+        last_backup: Option<u64>,
+        origin: Option<u64>,
+    },
+    BackupDeleted {
+        backup: u64,
+    },
+    Acknowledged {
+        may_be_empty: bool,
+    },
+    EvacuationRequested,
+    AbsenceSet {
+        absence: Option<Absence>,
+    },
+    /// The state was restored from a backup, so none of its orders may still be carried out.
+    Interrupted,
+    /// The current directory has become empty. Retention keeps `backup`, which has its data.
+    Emptied {
+        backup: Option<u64>,
+    },
+    BackupRejected {
+        backup: u64,
+    },
+}
+
+pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> Result<(), Fault> {
+    let mut row = directories(txn, app)?;
+    match event {
+        DirectoryEvent::Reported {
+            store,
+            node,
+            directories,
+        } => replace_copies(&mut row, *store, *node, directories),
+        DirectoryEvent::Adopted { identity } => {
+            set_order(&mut row, identity.id, None);
+            row.current = Some(*identity);
+        }
+        &DirectoryEvent::Switched { to, is_installing } => {
+            if let Some(former) = row.current {
+                set_order(&mut row, former.id, Some(Order::SetAside));
+            }
+            if let Some(to) = to {
+                set_order(&mut row, to.id, None);
+                row.last_generation = row.last_generation.max(to.generation);
+            }
+            row.current = to;
+            row.is_installing = is_installing;
+            row.absence = None;
+        }
+        DirectoryEvent::Advanced { operation } => {
+            // After a failed restore, an undo must not reach further back than the user expects.
+            let restored = match **operation {
+                Operation::Unpack {
+                    purpose: Purpose::Restore { .. },
+                } => backups(txn, app)?.restoring.and_then(|it| it.backup),
+                Operation::Load { backup, .. } => Some(backup),
+                _ => None,
+            };
+            if restored.is_some_and(|backup| row.undo != Some(Undo::Backup(backup))) {
+                row.undo = None;
+            }
+            row.operation = Some(Operation::clone(operation));
+            row.is_leaving = false;
+        }
+        DirectoryEvent::Abandoned => row.operation = None,
+        &DirectoryEvent::Committed { undo, failover } => {
+            row.operation = None;
+            row.undo = undo;
+            row.was_emptied &= undo.is_none();
+            clear_failure(txn, app)?;
+            row.failover = match (row.failover, failover) {
+                // The alarm must cover both periods.
+                (Some(first), Some(second)) => Some(Failover {
+                    lost_from: first.lost_from.min(second.lost_from),
+                    ..second
+                }),
+                (first, second) => second.or(first),
+            };
+        }
+        &DirectoryEvent::Ordered { id, order } => set_order(&mut row, id, Some(order)),
+        DirectoryEvent::Forgotten { id } => row.copies.retain(|copy| copy.id() != *id),
+        DirectoryEvent::BackedUp { backup } => row.last_backup = Some(*backup),
+        DirectoryEvent::GenerationEnded => {
+            row.final_backups.extend(row.last_backup.take());
+            row.origin = None;
+        }
+        DirectoryEvent::RestoredFrom { backup } => {
+            row.origin = Some(*backup);
+            row.rejected_backups.remove(backup);
+        }
+        &DirectoryEvent::Emptied { backup } => {
+            row.was_emptied = true;
+            row.backup_before_emptied = backup;
+            row.last_backup = backup;
+            row.final_backups.extend(backup);
+        }
+        DirectoryEvent::BackupRejected { backup } => row.rejected_backups.extend([*backup]),
+        &DirectoryEvent::GenerationResumed { last_backup, origin } => {
+            if !row.was_emptied {
+                row.final_backups.retain(|backup| Some(*backup) != last_backup);
+            }
+            row.last_backup = last_backup;
+            row.origin = origin;
+        }
+        &DirectoryEvent::BackupDeleted { backup } => {
+            row.final_backups.remove(&backup);
+            row.rejected_backups.remove(&backup);
+            row.last_backup.take_if(|last| *last == backup);
+            row.origin.take_if(|origin| *origin == backup);
+            row.undo.take_if(|undo| *undo == Undo::Backup(backup));
+            let mut all = backups(txn, app)?;
+            all.kept.retain(|kept| kept.number != backup);
+            BACKUPS.put(txn, app, &all);
+        }
+        DirectoryEvent::Acknowledged { may_be_empty } => {
+            row.failover = None;
+            row.may_be_empty = *may_be_empty;
+            row.was_emptied = false;
+            clear_failure(txn, app)?;
+        }
+        DirectoryEvent::EvacuationRequested => row.is_leaving = true,
+        DirectoryEvent::AbsenceSet { absence } => row.absence = *absence,
+        DirectoryEvent::Interrupted => {
+            for copy in row.copies.iter_mut().filter(|copy| copy.order.is_some()) {
+                copy.order = Some(Order::SetAside);
+            }
+            row.operation = None;
+            row.is_installing = false;
+            row.is_leaving = false;
+            row.absence = get(txn, app)?.map(|_| Absence::NotRejoined);
+        }
+    }
+    if row.copies.is_empty() && crate::deployments::apps::get(txn, app)?.is_none() && row.current.is_none() {
+        DIRECTORIES.delete(txn, app);
+    } else {
+        DIRECTORIES.put(txn, app, &row);
+    }
+    Ok(())
+}
+
+fn clear_failure(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
+    let mut all = backups(txn, app)?;
+    if all.failure.take().is_some() {
+        BACKUPS.put(txn, app, &all);
+    }
+    Ok(())
+}
+
+fn set_order(row: &mut Directories, id: Uuid, order: Option<Order>) {
+    for copy in row.copies.iter_mut().filter(|copy| copy.id() == id) {
+        copy.order = order;
+    }
+}
+
+fn replace_copies(row: &mut Directories, store: Uuid, node: NodeId, reported: &[Observation]) {
+    let is_own = |copy: &mut Directory| copy.store == store || copy.node == node;
+    let known = Vec::from_iter(row.copies.extract_if(.., is_own));
+    for observed in reported {
+        let identity = observed.identity;
+        let same = known.iter().find(|copy| copy.observed.identity == identity);
+        row.copies.push(Directory {
+            observed: observed.clone(),
+            store,
+            node,
+            order: same.and_then(|copy| copy.order),
+        });
+        row.last_generation = row.last_generation.max(identity.generation);
+        if row.current == Some(identity) && observed.kind == Kind::InPlace {
+            row.is_installing = false;
+        }
+    }
+}

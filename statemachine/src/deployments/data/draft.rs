@@ -1,0 +1,93 @@
+//! The rows of one app's data, and the events that a command adds to them.
+
+use super::command::{Refusal, refuse};
+use super::{
+    BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Operation, backups,
+    directories, get,
+};
+use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
+use crate::deployments::apps::{self, App, Name};
+use crate::deployments::instances::{self, REASON_BYTES_MAX, Serving, bounded};
+use uuid::Uuid;
+
+pub(super) type Verdict<T = ()> = Result<T, Stop<Refusal>>;
+
+/// The rows are as they were before the command.
+pub(super) struct Draft<'a> {
+    pub(super) view: &'a dyn View,
+    pub(super) ctx: &'a Context,
+    pub(super) app: Name,
+    pub(super) data: Option<Data>,
+    pub(super) row: Directories,
+    pub(super) backups: Backups,
+    pub(super) events: Vec<Event>,
+}
+
+impl<'a> Draft<'a> {
+    pub(super) fn decide(
+        view: &'a dyn View,
+        ctx: &'a Context,
+        app: &Name,
+        decide: impl FnOnce(&mut Self) -> Verdict,
+    ) -> Decision<Event, Refusal> {
+        let mut draft = Draft {
+            view,
+            ctx,
+            app: app.clone(),
+            data: get(view, app)?,
+            row: directories(view, app)?,
+            backups: backups(view, app)?,
+            events: Vec::new(),
+        };
+        decide(&mut draft)?;
+        Ok(Accepted::events(draft.events))
+    }
+
+    pub(super) fn record(&mut self, event: DirectoryEvent) {
+        let app = self.app.clone();
+        self.events.push(Event::Directories { app, event });
+    }
+
+    pub(super) fn record_backups(&mut self, event: BackupEvent) {
+        let app = self.app.clone();
+        self.events.push(Event::Backups { app, event });
+    }
+
+    pub(super) fn advance(&mut self, operation: Operation) {
+        let operation = Box::new(operation);
+        self.record(DirectoryEvent::Advanced { operation });
+    }
+
+    /// Also releases the app.
+    pub(super) fn record_failure(&mut self, reason: &str) {
+        let reason = bounded(reason, REASON_BYTES_MAX);
+        self.record_backups(BackupEvent::Failed { reason });
+    }
+
+    pub(super) fn refuse<T>(&self, refusal: impl FnOnce(Name) -> Refusal) -> Verdict<T> {
+        refuse(refusal(self.app.clone()))
+    }
+
+    pub(super) fn declared(&self) -> Verdict<App> {
+        match apps::get(self.view, &self.app)? {
+            Some(app) => Ok(app),
+            None => self.refuse(|app| Refusal::AppNotFound { app }),
+        }
+    }
+
+    pub(super) fn serving(&self) -> Result<Serving, Fault> {
+        Ok(instances::serving(self.view, &self.app)?.unwrap_or_default())
+    }
+
+    pub(super) fn copy(&self, id: Uuid) -> Verdict<Directory> {
+        match self.row.copy(id) {
+            Some(copy) => Ok(copy.clone()),
+            None => self.refuse(|app| Refusal::CopyNotFound { app }),
+        }
+    }
+
+    /// Whether a restore, a move or a switch is in progress. A trial that waits for a stopped app to start does not count.
+    pub(super) fn is_busy(&self) -> bool {
+        self.backups.restoring.is_some() || matches!(self.row.operation, Some(Operation::Load { .. }))
+    }
+}

@@ -1,0 +1,313 @@
+//! Backups and restores from [`DIRECTORIES_FEATURE_LEVEL`] on: retention by generation, and the start of each operation.
+
+use super::directories::*;
+use super::draft::{Draft, Verdict};
+use super::{
+    Backup, BackupCommand, BackupEvent, DirectoryEvent, Event, Refusal, UPLOADED, backups, is_external,
+};
+use crate::core::NodeId;
+
+impl Draft<'_> {
+    pub(super) fn decide_backups(&mut self, command: &BackupCommand) -> Verdict {
+        match *command {
+            BackupCommand::Restore { backup, .. } if is_external(self.view, &self.app)? => {
+                self.begin_load(backup)
+            }
+            BackupCommand::Restore { backup, node } => self.begin_restore(backup, node),
+            BackupCommand::Move { node } => self.begin_move(command, node),
+            BackupCommand::Ask | BackupCommand::Import { .. }
+                if matches!(self.row.operation, Some(Operation::Load { .. })) =>
+            {
+                self.refuse(|app| Refusal::Busy { app })
+            }
+            BackupCommand::Made { .. } | BackupCommand::Import { .. } => self.add_backup(command),
+            BackupCommand::Loaded { .. } => self.loaded_in_place(command),
+            BackupCommand::Fail { .. } => {
+                let is_prepared = matches!(
+                    self.row.operation,
+                    Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Load { .. })
+                );
+                let is_reverting = matches!(self.row.operation, Some(Operation::Revert { .. }));
+                if !is_reverting && self.decide_as_before(command)? && is_prepared {
+                    self.reject_upload(self.backups.restoring.as_ref().and_then(|it| it.backup));
+                    self.record(DirectoryEvent::Abandoned);
+                }
+                Ok(())
+            }
+            BackupCommand::Forget if self.declared()?.deleting => {
+                self.forget();
+                self.decide_as_before(command).map(drop)
+            }
+            BackupCommand::Ask | BackupCommand::Resumed | BackupCommand::Forget => {
+                self.decide_as_before(command).map(drop)
+            }
+        }
+    }
+
+    /// Adds the events that the command has at earlier levels, and returns whether there are any.
+    fn decide_as_before(&mut self, command: &BackupCommand) -> Verdict<bool> {
+        let events = backups::decide(self.view, self.ctx, &self.app, command)?.events;
+        let has_effect = !events.is_empty();
+        self.events.extend(events);
+        Ok(has_effect)
+    }
+
+    pub(super) fn begin_restore(&mut self, backup: Option<u64>, node: Option<NodeId>) -> Verdict {
+        let backup = backup.or_else(|| self.row.default_backup(&self.backups));
+        let command = &BackupCommand::Restore { backup, node };
+        let restoring = self.backups.restoring.as_ref();
+        // The scheduler repeats a request to add the node that it has chosen.
+        if restoring.is_some_and(|it| it.node.is_none() && it.backup.is_some() && it.backup == backup) {
+            return self.decide_as_before(command).map(drop);
+        }
+        self.make_way()?;
+        self.decide_as_before(command)?;
+        let chosen = backup.map_or(self.backups.kept.last(), |number| self.backups.get(number));
+        let is_dump = chosen.is_some_and(|backup| backup.is_dump);
+        let purpose = Purpose::Restore { is_dump };
+        self.advance(Operation::Unpack { purpose });
+        Ok(())
+    }
+
+    fn begin_move(&mut self, command: &BackupCommand, node: NodeId) -> Verdict {
+        if self.data.as_ref().is_none_or(|data| data.node == node) {
+            return self.decide_as_before(command).map(drop);
+        }
+        self.make_way()?;
+        if is_external(self.view, &self.app)? {
+            self.restart_without_directory();
+        } else {
+            self.decide_as_before(command)?;
+            let purpose = Purpose::Move;
+            self.advance(Operation::Unpack { purpose });
+        }
+        Ok(())
+    }
+
+    /// The directory of an external database's client has only the last dump, so the client can start anywhere without it.
+    pub(super) fn restart_without_directory(&mut self) {
+        let purpose = Purpose::Move;
+        self.hold(None, Operation::Switch { purpose, to: None });
+    }
+
+    /// Records that a restore from this backup has failed or is undone, if a user uploaded it.
+    pub(super) fn reject_upload(&mut self, backup: Option<u64>) {
+        let found = backup.and_then(|number| self.backups.get(number));
+        if let Some(backup) = found.filter(|it| it.node == UPLOADED).map(|it| it.number) {
+            self.record(DirectoryEvent::BackupRejected { backup });
+        }
+    }
+
+    pub(super) fn fail_over(&mut self, node: NodeId) -> Verdict {
+        let backup = self.row.failover_backup(&self.backups).cloned();
+        let (Some(data), Some(backup)) = (self.data.clone(), backup) else {
+            return self.refuse(|app| Refusal::BackupNotFound { app });
+        };
+        let Some(lost_until) = data.waiting_since.filter(|_| !self.is_busy()) else {
+            return Ok(());
+        };
+        self.make_way()?;
+        self.decide_as_before(&BackupCommand::Restore {
+            backup: Some(backup.number),
+            node: Some(node),
+        })?;
+        let failover = Failover {
+            node: data.node,
+            backup: backup.number,
+            lost_from: backup.at,
+            lost_until,
+        };
+        let is_dump = backup.is_dump;
+        let purpose = Purpose::Failover { is_dump, failover };
+        self.advance(Operation::Unpack { purpose });
+        Ok(())
+    }
+
+    /// A client is about to overwrite the data in place, as an import does.
+    pub(super) fn checkpoint(&mut self, backup: Option<u64>) -> Verdict {
+        self.make_way()?;
+        if let Some(backup) = backup {
+            if self.backups.get(backup).is_none() {
+                return self.refuse(|app| Refusal::BackupNotFound { app });
+            }
+            self.record(DirectoryEvent::BackedUp { backup });
+            self.record(DirectoryEvent::GenerationEnded);
+            // Until the next backup, a failover has no other.
+            self.record(DirectoryEvent::RestoredFrom { backup });
+        }
+        let undo = backup.map(Undo::Backup);
+        self.record(DirectoryEvent::Committed { undo, failover: None });
+        Ok(())
+    }
+
+    fn latest_own_backup(&self) -> Option<&Backup> {
+        self.row.latest_own_backup(&self.backups)
+    }
+
+    /// An agent of an earlier release has replaced the directory in one step, which cannot be reverted.
+    fn loaded_in_place(&mut self, command: &BackupCommand) -> Verdict {
+        let purpose = match self.row.operation {
+            Some(Operation::Unpack { purpose }) => purpose,
+            Some(_) => return Ok(()),
+            None => Purpose::Restore { is_dump: false },
+        };
+        if self.decide_as_before(command)? {
+            self.begin_generation(purpose);
+            self.record(DirectoryEvent::Switched {
+                to: None,
+                is_installing: false,
+            });
+            self.commit(purpose, self.row.current);
+        }
+        Ok(())
+    }
+
+    pub(super) fn begin_generation(&mut self, purpose: Purpose) {
+        if purpose == Purpose::Move {
+            return;
+        }
+        self.end_generation();
+        if let Some(backup) = self.backups.restoring.as_ref().and_then(|it| it.backup) {
+            self.record(DirectoryEvent::RestoredFrom { backup });
+        }
+    }
+
+    /// Protects the latest backup of the data that is being replaced from retention.
+    pub(super) fn end_generation(&mut self) {
+        if self.row.last_backup.is_none()
+            && let Some(backup) = self.latest_own_backup().map(|backup| backup.number)
+        {
+            self.record(DirectoryEvent::BackedUp { backup });
+        }
+        self.record(DirectoryEvent::GenerationEnded);
+    }
+
+    fn add_backup(&mut self, command: &BackupCommand) -> Verdict {
+        let made = backups::decide(self.view, self.ctx, &self.app, command)?
+            .events
+            .pop();
+        let Some(Event::Backups {
+            event: BackupEvent::Made { backup, keep },
+            ..
+        }) = made
+        else {
+            return Ok(());
+        };
+        let number = backup.number;
+        if let Some(Operation::Load { backup: wanted, .. }) = self.row.operation {
+            self.saved_before_load(backup, wanted);
+            return Ok(());
+        }
+        let is_import = matches!(command, BackupCommand::Import { .. });
+        let own = self.latest_own_backup().map(|own| own.number);
+        let protected = own.filter(|_| is_import);
+        self.record_backups(BackupEvent::Made {
+            backup,
+            keep: u32::MAX,
+        });
+        if let Some(backup) = if is_import { protected } else { Some(number) } {
+            self.record(DirectoryEvent::BackedUp { backup });
+        }
+        let older = self.backups.kept.iter().rev().map(|backup| backup.number);
+        let expired = older
+            .filter(|number| !self.row.final_backups.contains(number))
+            .skip(keep.saturating_sub(1) as usize)
+            .filter(|number| Some(*number) != protected);
+        for backup in Vec::from_iter(expired) {
+            self.record(DirectoryEvent::BackupDeleted { backup });
+        }
+        Ok(())
+    }
+
+    /// The app is being deleted with its backups. Its directories stay.
+    fn forget(&mut self) {
+        match self.row.operation.clone() {
+            Some(Operation::Revert {
+                previous,
+                is_disposable,
+                reason,
+            }) => self.revert(&previous, is_disposable, &reason),
+            Some(_) => self.record(DirectoryEvent::Abandoned),
+            None => {}
+        }
+        for backup in Vec::from_iter(self.backups.kept.iter().map(|backup| backup.number)) {
+            self.record(DirectoryEvent::BackupDeleted { backup });
+        }
+        if self.row.failover.is_some() {
+            self.record(DirectoryEvent::Acknowledged { may_be_empty: false });
+        }
+    }
+
+    pub(super) fn begin_load(&mut self, backup: Option<u64>) -> Verdict {
+        self.make_way()?;
+        let mut dumps = self.backups.kept.iter().filter(|it| it.is_dump);
+        let Some(found) = dumps.rfind(|it| backup.is_none_or(|number| it.number == number)) else {
+            return self.refuse(|app| Refusal::BackupNotFound { app });
+        };
+        let backup = found.number;
+        // The request must not wait, or it would overwrite the database at some later time.
+        if self.data.is_none() || self.serving()?.active.is_empty() {
+            return self.refuse(|app| Refusal::NotRunning { app });
+        }
+        self.record_backups(BackupEvent::Asked);
+        self.advance(Operation::Load {
+            backup,
+            saved: None,
+            is_started: false,
+        });
+        Ok(())
+    }
+
+    fn saved_before_load(&mut self, saved: Backup, wanted: u64) {
+        if !saved.is_dump {
+            self.record_failure("cannot back up the database's present data; nothing was changed");
+            return self.record(DirectoryEvent::Abandoned);
+        }
+        let number = saved.number;
+        self.record_backups(BackupEvent::Made {
+            backup: saved,
+            keep: u32::MAX,
+        });
+        self.record(DirectoryEvent::BackedUp { backup: number });
+        self.advance(Operation::Load {
+            backup: wanted,
+            saved: Some(number),
+            is_started: false,
+        });
+    }
+
+    pub(super) fn start_load(&mut self, expected: u64) -> Verdict {
+        match self.row.operation {
+            Some(Operation::Load {
+                backup,
+                saved,
+                is_started: false,
+            }) if saved == Some(expected) => {
+                self.record(DirectoryEvent::GenerationEnded);
+                self.advance(Operation::Load {
+                    backup,
+                    saved,
+                    is_started: true,
+                });
+                Ok(())
+            }
+            _ => self.refuse(|app| Refusal::Busy { app }),
+        }
+    }
+
+    pub(super) fn finish_load(&mut self, expected: u64, failure: Option<&str>) {
+        if !matches!(self.row.operation, Some(Operation::Load { saved, .. }) if saved == Some(expected)) {
+            return;
+        }
+        match failure {
+            Some(reason) => {
+                self.record_failure(reason);
+                self.record(DirectoryEvent::Abandoned);
+            }
+            None => self.record(DirectoryEvent::Committed {
+                undo: Some(Undo::Backup(expected)),
+                failover: None,
+            }),
+        }
+    }
+}

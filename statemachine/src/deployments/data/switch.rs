@@ -1,0 +1,280 @@
+//! Replaces an app's current directory with another one, and returns to the previous one if the app does not start.
+//!
+//! Restores, moves, failovers and `onward app data use` all end in these steps. Nodes only rename directories here, so the
+//! previous data stays intact until a user deletes it.
+
+use super::directories::*;
+use super::draft::{Draft, Verdict};
+use super::{BackupEvent, DirectoryEvent, Event, PATH_BYTES_MAX, Refusal, Restoring, is_external};
+use crate::core::{Fault, NodeId, Revision};
+use crate::deployments::instances::{self, REASON_BYTES_MAX, bounded};
+use uuid::Uuid;
+
+impl Draft<'_> {
+    /// Checks that a new operation can begin.
+    pub(super) fn make_way(&mut self) -> Verdict {
+        self.declared()?;
+        if self.is_busy() {
+            return self.refuse(|app| Refusal::Restoring { app });
+        }
+        if let Some(Operation::Trial {
+            purpose, previous, ..
+        }) = self.row.operation.clone()
+        {
+            self.commit(purpose, previous.identity);
+        }
+        Ok(())
+    }
+
+    /// Stops the app for the next step.
+    pub(super) fn hold(&mut self, node: Option<NodeId>, next: Operation) {
+        self.record_backups(BackupEvent::Restoring { backup: None, node });
+        self.advance(next);
+    }
+
+    /// The request for which the app is stopped, if it was made at this revision.
+    fn held_since(&self, since: Revision) -> Option<&Restoring> {
+        let restoring = self.backups.restoring.as_ref();
+        restoring.filter(|it| it.since == since && !it.is_loaded)
+    }
+
+    pub(super) fn use_copy(&mut self, id: Uuid) -> Verdict {
+        let copy = self.copy(id)?;
+        if self.row.is_current(id) && self.row.problem().is_none() {
+            return Ok(());
+        }
+        if copy.observed.is_empty
+            || copy.order == Some(Order::Delete)
+            || matches!(copy.observed.kind, Kind::Temporary { .. })
+        {
+            return self.refuse(|app| Refusal::CopyUnusable { app });
+        }
+        self.make_way()?;
+        let purpose = Purpose::Use;
+        self.hold(
+            Some(copy.node),
+            Operation::Switch {
+                purpose,
+                to: Some(id),
+            },
+        );
+        Ok(())
+    }
+
+    pub(super) fn undo(&mut self) -> Verdict {
+        const CANCELED: &str = "it was canceled";
+        match (self.row.operation.clone(), self.row.undo) {
+            (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(CANCELED)),
+            (Some(Operation::Revert { .. } | Operation::Load { is_started: true, .. }), _) => {
+                self.refuse(|app| Refusal::Busy { app })
+            }
+            (Some(_), _) => {
+                self.record_failure(&format!("{CANCELED}; nothing was changed"));
+                self.record(DirectoryEvent::Abandoned);
+                Ok(())
+            }
+            (None, Some(Undo::Directory(id))) if self.row.copy(id).is_some() => {
+                self.reject_upload(self.row.origin);
+                self.use_copy(id)
+            }
+            (None, Some(Undo::Backup(backup))) if is_external(self.view, &self.app)? => {
+                self.begin_load(Some(backup))
+            }
+            (None, Some(Undo::Backup(backup))) => self.begin_restore(Some(backup), None),
+            (None, _) => self.refuse(|app| Refusal::NothingToUndo { app }),
+        }
+    }
+
+    pub(super) fn unpacked(&mut self, since: Revision, node: NodeId, id: Uuid) -> Verdict {
+        let Some(restoring) = self.held_since(since).filter(|it| it.node == Some(node)) else {
+            return Ok(());
+        };
+        let purpose = match self.row.operation {
+            Some(Operation::Unpack { purpose }) => purpose,
+            Some(_) => return Ok(()),
+            // The restore began at an earlier feature level.
+            None => {
+                let backup = restoring.backup.and_then(|number| self.backups.get(number));
+                Purpose::Restore {
+                    is_dump: backup.is_some_and(|backup| backup.is_dump),
+                }
+            }
+        };
+        if self.copy(id)?.node != node || self.row.is_current(id) {
+            return self.refuse(|app| Refusal::CopyNotFound { app });
+        }
+        self.advance(Operation::Switch {
+            purpose,
+            to: Some(id),
+        });
+        Ok(())
+    }
+
+    pub(super) fn stopped(&mut self, since: Revision) -> Verdict {
+        let serving = self.serving()?;
+        if self.held_since(since).is_none() || !serving.live.is_empty() || serving.rollout.is_some() {
+            return Ok(());
+        }
+        match self.row.operation.clone() {
+            Some(Operation::Switch {
+                purpose,
+                to: Some(id),
+            }) => self.switch(purpose, id),
+            Some(Operation::Switch { purpose, to: None }) => {
+                self.drop_data(Event::GivenUp {
+                    app: self.app.clone(),
+                });
+                self.record_backups(BackupEvent::Resumed);
+                self.commit(purpose, None);
+            }
+            Some(Operation::Revert {
+                previous,
+                is_disposable,
+                reason,
+            }) => self.revert(&previous, is_disposable, &reason),
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn switch(&mut self, purpose: Purpose, id: Uuid) {
+        let Some(copy) = self.row.copy(id).cloned() else {
+            self.record_failure("the new data directory has disappeared; nothing was changed");
+            return self.record(DirectoryEvent::Abandoned);
+        };
+        let generation = match (purpose, self.row.current) {
+            (Purpose::Move, Some(current)) => current.generation,
+            _ => self.row.next_generation(),
+        };
+        self.begin_generation(purpose);
+        let parent = copy
+            .observed
+            .path
+            .rsplit_once('/')
+            .map_or("", |(parent, _)| parent);
+        self.events.push(Event::Found {
+            app: self.app.clone(),
+            store: copy.store,
+            node: copy.node,
+            path: bounded(&format!("{parent}/{}", self.app), PATH_BYTES_MAX),
+        });
+        self.record(DirectoryEvent::Switched {
+            to: Some(Identity { id, generation }),
+            is_installing: true,
+        });
+        self.record_backups(BackupEvent::Loaded);
+        self.advance(Operation::Trial {
+            purpose,
+            previous: Previous {
+                data: self.data.clone(),
+                identity: self.row.current,
+                was_usable: self.row.problem().is_none(),
+                last_backup: self.row.latest_own_backup(&self.backups).map(|it| it.number),
+                origin: self.row.origin,
+            },
+            since: self.ctx.revision,
+        });
+    }
+
+    /// Whether a replica has received traffic, and so may have acknowledged writes.
+    fn has_served(&self, since: Revision) -> Result<bool, Fault> {
+        let serving = self.serving()?;
+        for (release, ordinal) in serving.live.into_iter().chain(serving.ended) {
+            let row = instances::instance(self.view, &self.app, release, ordinal)?;
+            if row.is_some_and(|row| row.created > since && row.active_from.is_some()) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    pub(super) fn end_trial(&mut self, trial: Revision, failure: Option<&str>) -> Verdict {
+        let Some(Operation::Trial {
+            purpose,
+            previous,
+            since,
+        }) = self.row.operation.clone()
+        else {
+            return Ok(());
+        };
+        if since != trial {
+            return Ok(());
+        }
+        let is_awaited = self.backups.restoring.is_some();
+        match failure {
+            Some(reason) if !self.has_served(since)? => {
+                let revert = Operation::Revert {
+                    previous,
+                    // While the app was stopped, a one-off command may have written to it.
+                    is_disposable: is_awaited && purpose != Purpose::Use,
+                    reason: bounded(reason, REASON_BYTES_MAX),
+                };
+                self.hold(self.data.as_ref().map(|data| data.node), revert);
+            }
+            _ => {
+                if is_awaited {
+                    self.record_backups(BackupEvent::Resumed);
+                }
+                self.commit(purpose, previous.identity);
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn commit(&mut self, purpose: Purpose, previous: Option<Identity>) {
+        // The app is back on the directory with the writes that a failover had left behind.
+        let home = self.data.as_ref().map(|data| data.node);
+        if purpose == Purpose::Use && self.row.failover.is_some_and(|it| Some(it.node) == home) {
+            let may_be_empty = self.row.may_be_empty;
+            self.record(DirectoryEvent::Acknowledged { may_be_empty });
+        }
+        // The source of a move has no data that its destination lacks.
+        let replaced = previous.filter(|_| purpose != Purpose::Move);
+        self.record(DirectoryEvent::Committed {
+            undo: replaced.map(|previous| Undo::Directory(previous.id)),
+            failover: match purpose {
+                Purpose::Failover { failover, .. } => Some(failover),
+                _ => None,
+            },
+        });
+    }
+
+    pub(super) fn revert(&mut self, previous: &Previous, is_disposable: bool, reason: &str) {
+        let app = self.app.clone();
+        self.events.push(match previous.data.clone() {
+            Some(data) => Event::Found {
+                app,
+                store: data.store,
+                node: data.node,
+                path: data.path,
+            },
+            None => Event::GivenUp { app },
+        });
+        self.record(DirectoryEvent::Switched {
+            to: previous.identity,
+            is_installing: previous.identity.is_some() && previous.was_usable,
+        });
+        self.record(DirectoryEvent::GenerationResumed {
+            last_backup: previous.last_backup,
+            origin: previous.origin,
+        });
+        if let Some(Identity { id, .. }) = self.row.current
+            && is_disposable
+        {
+            let order = Order::Delete;
+            self.record(DirectoryEvent::Ordered { id, order });
+        }
+        if is_disposable {
+            self.reject_upload(self.row.origin.filter(|_| self.row.origin != previous.origin));
+        }
+        let outcome = if previous.was_usable {
+            "the app is back on its previous data"
+        } else {
+            "the app still has no usable data"
+        };
+        self.record_failure(&format!(
+            "{outcome}, because it did not start on the new data: {reason}"
+        ));
+        self.record(DirectoryEvent::Abandoned);
+    }
+}

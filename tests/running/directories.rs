@@ -1,0 +1,314 @@
+//! An app runs only on its own data directory, and a restore that fails changes nothing.
+
+use super::{RUN, Source, alarms, answers, ask, declare, home, json, told};
+use crate::support::command::words;
+use crate::support::{Cluster, Process, eventually};
+use serde_json::Value;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+fn copies(cluster: &Cluster, state: &str) -> Vec<Value> {
+    let listed = json(cluster, "app data list web");
+    let all = listed["copies"].as_array().into_iter().flatten();
+    all.filter(|copy| copy["state"] == state).cloned().collect()
+}
+
+fn text(copy: &Value, field: &str) -> String {
+    copy[field].as_str().expect("text").to_owned()
+}
+
+/// Deploys `web` with this word in its data, and returns its directory.
+fn deploy(cluster: &Cluster, lines: &[&str], word: &str) -> PathBuf {
+    declare(cluster, "web", lines);
+    Source::new().deploy(cluster, "web");
+    ask(cluster, &format!("web/keep/{word}"));
+    home(cluster, "web");
+    eventually("the directory has an identity", || {
+        copies(cluster, "current")
+            .iter()
+            .any(|copy| copy["generation"] == 1)
+    });
+    PathBuf::from(ask(cluster, "web/env/DATA_DIR"))
+}
+
+fn stop(cluster: &Cluster) {
+    told(cluster, "app stop web --yes");
+    eventually("no replica runs", || {
+        json(cluster, "node list")["nodes"][0]["apps"] == serde_json::json!([])
+    });
+}
+
+fn fails_to_start(cluster: &Cluster, why: &str) {
+    told(cluster, "app start web");
+    eventually(&format!("the start fails, because the directory {why}"), || {
+        json(cluster, "app failures web")["items"][0]
+            .to_string()
+            .contains(why)
+    });
+    eventually("an alarm says so", || alarms(cluster).contains(why));
+}
+
+#[test]
+fn an_app_does_not_start_on_a_missing_or_emptied_directory() {
+    let cluster = Cluster::start(1);
+    let directory = deploy(&cluster, &[RUN, "backup: {keep: 1}"], "monday");
+    told(&cluster, "app backup web");
+    // An app may delete the marker along with other files that it does not know.
+    fs::remove_file(directory.join(".onward-id")).expect("a marker");
+    eventually("the marker is back", || directory.join(".onward-id").exists());
+
+    stop(&cluster);
+    let volume = cluster.dir.path().join("volume");
+    fs::rename(&directory, &volume).expect("movable");
+    fs::create_dir(&directory).expect("writable");
+    fails_to_start(&cluster, "is missing");
+    assert!(cluster.refusal(&words("app backup web")).contains("is missing"));
+    fs::rename(&volume, &directory).expect("movable");
+    answers(&cluster, "web/kept", "monday");
+
+    stop(&cluster);
+    fs::remove_file(directory.join("kept")).expect("the data");
+    fails_to_start(&cluster, "is unexpectedly empty");
+    told(&cluster, "app start web --without-data");
+    answers(&cluster, "web/kept", "-");
+    ask(&cluster, "web/keep/tuesday");
+    eventually("the new data has its own generation", || {
+        copies(&cluster, "current")
+            .iter()
+            .any(|copy| copy["generation"] == 2)
+    });
+    told(&cluster, "app backup web");
+    told(&cluster, "app backup web");
+    let backups = json(&cluster, "app backups web")["backups"].clone();
+    assert_eq!(
+        (&backups[0]["backup"], &backups[1]["backup"]),
+        (&3.into(), &1.into())
+    );
+    told(&cluster, "app restore web 1 --yes");
+    answers(&cluster, "web/kept", "monday");
+}
+
+#[test]
+fn a_directory_that_changes_under_a_running_app_loses_nothing() {
+    let cluster = Cluster::start(1);
+    let run = r#"run: trap 'echo late >"$DATA_DIR/kept"' TERM; python3 app.py & wait"#;
+    let directory = deploy(&cluster, &[run, "backup: {keep: 1}"], "monday");
+    told(&cluster, "app backup web");
+    fs::remove_file(directory.join("kept")).expect("the data");
+    eventually("an alarm says so", || {
+        alarms(&cluster).contains("unexpectedly empty")
+    });
+    ask(&cluster, "web/keep/tuesday");
+    eventually("the alarm outlasts a write", || {
+        alarms(&cluster).contains("was emptied")
+    });
+    told(&cluster, "app backup web");
+    told(&cluster, "app restore web --yes");
+    answers(&cluster, "web/kept", "monday");
+    assert!(!alarms(&cluster).contains("was emptied"));
+
+    // Another copy takes the directory's place, as a volume that is mounted late does.
+    let volume = PathBuf::from(text(&copies(&cluster, "superseded")[0], "path"));
+    fs::write(volume.join("kept"), "wednesday").expect("writable");
+    fs::rename(&directory, cluster.dir.path().join("hidden")).expect("movable");
+    fs::rename(&volume, &directory).expect("movable");
+    eventually("the replica is killed", || {
+        json(&cluster, "app failures web")["items"][0].is_object()
+    });
+    stop(&cluster);
+    let parent = fs::read_dir(directory.parent().expect("a parent")).expect("readable");
+    let kept = parent.filter_map(|it| fs::read_to_string(it.ok()?.path().join("kept")).ok());
+    assert_eq!(Vec::from_iter(kept), ["wednesday"]);
+}
+
+#[test]
+fn a_failed_restore_is_reverted_and_a_completed_one_can_be_undone() {
+    let cluster = Cluster::start(1);
+    let run = r#"run: if grep -qs bad "$DATA_DIR/kept"; then exit 1; fi; exec python3 app.py"#;
+    deploy(&cluster, &[run], "monday");
+    told(&cluster, "app backup web");
+    ask(&cluster, "web/keep/bad");
+    told(&cluster, "app backup web");
+    ask(&cluster, "web/keep/tuesday");
+
+    let refusal = cluster.refusal(&words("app restore web 2 --yes"));
+    assert!(refusal.contains("back on its previous data"), "{refusal}");
+    answers(&cluster, "web/kept", "tuesday");
+    eventually("only the current copy is left", || {
+        json(&cluster, "app data list web")["copies"]
+            .as_array()
+            .is_some_and(|all| all.len() == 1)
+    });
+
+    told(&cluster, "app restore web 1 --yes");
+    answers(&cluster, "web/kept", "monday");
+    told(&cluster, "app restore web --undo --yes");
+    answers(&cluster, "web/kept", "tuesday");
+
+    let [current, old] = ["current", "superseded"].map(|state| copies(&cluster, state).remove(0));
+    assert_eq!((&current["size"], &old["size"]), (&7.into(), &6.into()));
+    cluster.refusal(&["app", "data", "delete", "web", &text(&current, "copy"), "--yes"]);
+    told(
+        &cluster,
+        &format!("app data delete web {} --yes", &text(&old, "copy")[..8]),
+    );
+    assert!(!Path::new(&text(&old, "path")).exists());
+    assert_eq!(ask(&cluster, "web/kept"), "tuesday");
+}
+
+#[test]
+fn a_copy_that_the_state_does_not_know_raises_an_alarm() {
+    let cluster = Cluster::start_with_agents(1, 1);
+    let directory = deploy(&cluster, &[RUN], "monday");
+    let server = cluster.nodes[0].dir.join("data-apps/web");
+    assert_ne!(directory, server);
+    fs::create_dir_all(&server).expect("writable");
+    fs::write(server.join("kept"), "tuesday").expect("writable");
+    eventually("an alarm names the copy", || {
+        alarms(&cluster).contains("unexpected copy of the data of app `web`")
+    });
+
+    let agent = cluster.agents[0].id.to_string();
+    assert!(
+        cluster
+            .refusal(&["node", "remove", &agent, "--yes"])
+            .contains("web (no backup")
+    );
+    let copy = copies(&cluster, "unexpected").remove(0);
+    told(
+        &cluster,
+        &format!("app data use web {} --yes", text(&copy, "copy")),
+    );
+    answers(&cluster, "web/kept", "tuesday");
+    eventually("the agent sets its copy aside", || !directory.exists());
+    assert_eq!(copies(&cluster, "superseded")[0]["size"], 6);
+    assert!(!alarms(&cluster).contains("unexpected"));
+}
+
+#[test]
+fn a_database_in_the_working_directory_is_kept_with_a_warning() {
+    let cluster = Cluster::start(1);
+    declare(&cluster, "web", &["run: echo $$ >notes.db; exec python3 app.py"]);
+    Source::new().deploy(&cluster, "web");
+    let written = ask(&cluster, "web/pid");
+    told(&cluster, "app restart web");
+    eventually("an alarm names the file", || {
+        alarms(&cluster).contains("notes.db")
+    });
+    let kept = PathBuf::from(text(&copies(&cluster, "temporary")[0], "path"));
+    let mut replicas = fs::read_dir(kept).expect("a directory").flatten();
+    assert!(replicas.any(|it| {
+        fs::read_to_string(it.path().join("app/notes.db")).is_ok_and(|text| text.trim() == written)
+    }));
+    told(&cluster, "app data acknowledge web");
+    eventually("the alarm ends", || !alarms(&cluster).contains("notes.db"));
+}
+
+fn restoring(cluster: &Cluster) -> Value {
+    json(cluster, "app backups web")["restoring"].clone()
+}
+
+fn request_restore(cluster: &Cluster, backup: u64) {
+    let request = cluster
+        .http
+        .post(format!("{}/v1/apps/web/data/restore", cluster.nodes[0].http));
+    let response = request.json(&serde_json::json!({ "backup": backup })).send();
+    assert!(response.expect("a response").status().is_success());
+}
+
+/// The server has no chance to clean up, and is killed once in each step that the API shows.
+#[test]
+#[ignore = "restarts a server many times"]
+fn a_restore_survives_a_kill_in_each_step() {
+    let cluster = Cluster::start(1);
+    let run = r#"  run: cp "$DATA_DIR/kept" "$DATA_DIR/backup/dump""#;
+    let load = r#"  restore: sleep 1; grep -v bad "$DATA_DIR/backup/dump" | tr -d '\n' >>"$DATA_DIR/kept""#;
+    deploy(&cluster, &[RUN, "drain_ms: 0", "backup:", run, load], "monday");
+    told(&cluster, "app backup web");
+    ask(&cluster, "web/keep/bad");
+    told(&cluster, "app backup web");
+
+    let mut server: Option<Process> = None;
+    let steps = ["unpacking", "switching", "checking", "loading", "reverting"];
+    for (backup, step) in [1, 2]
+        .into_iter()
+        .flat_map(|backup| steps.map(|step| (backup, step)))
+    {
+        ask(&cluster, "web/keep/tuesday");
+        let marker = PathBuf::from(ask(&cluster, "web/env/DATA_DIR")).join(".onward-id");
+        request_restore(&cluster, backup);
+        let url = format!("{}/v1/apps/web/backups", cluster.nodes[0].http);
+        // Some steps last only milliseconds.
+        loop {
+            let found: Value = cluster
+                .http
+                .get(&url)
+                .send()
+                .and_then(|it| it.json())
+                .expect("JSON");
+            let is_loading = fs::read_to_string(&marker).is_ok_and(|text| text.contains("partly-loaded"));
+            if found["restoring"].is_null()
+                || found["restoring"]["step"] == step
+                || (step == "loading" && is_loading)
+            {
+                break;
+            }
+        }
+        match server.take() {
+            Some(server) => server.kill(),
+            None => cluster.kill(1),
+        }
+        server = Some(cluster.revive(1));
+        eventually("the restore ends", || {
+            json(&cluster, "app backups web")["backups"].is_array() && restoring(&cluster).is_null()
+        });
+        let has_failed = json(&cluster, "app backups web")["failure"].is_string();
+        assert!(has_failed || backup == 1, "{step}");
+        answers(
+            &cluster,
+            "web/kept",
+            if has_failed { "tuesday" } else { "monday" },
+        );
+    }
+}
+
+/// Unmounts a file system when it is dropped.
+struct Mount(PathBuf);
+
+impl Drop for Mount {
+    fn drop(&mut self) {
+        let _ = std::process::Command::new("umount")
+            .arg("--lazy")
+            .arg(&self.0)
+            .status();
+    }
+}
+
+#[test]
+#[ignore = "requires root, to mount a small file system"]
+fn a_restore_on_a_full_disk_changes_nothing() {
+    let cluster = Cluster::start(1);
+    let disk = Mount(cluster.nodes[0].dir.join("data-apps"));
+    fs::create_dir_all(&disk.0).expect("writable");
+    let mount = std::process::Command::new("mount")
+        .args(words("-t tmpfs -o size=4m tmpfs"))
+        .arg(&disk.0)
+        .status();
+    assert!(mount.expect("mount runs").success());
+    let run = r#"  run: head -c 1M /dev/urandom >"$DATA_DIR/backup/dump""#;
+    let load = r#"  restore: cat "$DATA_DIR/backup/dump" >"$DATA_DIR/kept""#;
+    deploy(&cluster, &[RUN, "drain_ms: 0", "backup:", run, load], "tuesday");
+    told(&cluster, "app backup web");
+
+    // The space runs out while the backup is unpacked, while its directory is marked, and while the dump is loaded.
+    let filler = disk.0.join(".filler");
+    for free_kib in [0, 512, 1024, 1028, 1536] {
+        let _ = fs::write(&filler, vec![0; 4 << 20]);
+        let file = fs::File::options().write(true).open(&filler).expect("the filler");
+        file.set_len(file.metadata().expect("its size").len() - (free_kib << 10))
+            .expect("writable");
+        cluster.refusal(&words("app restore web --yes"));
+        answers(&cluster, "web/kept", "tuesday");
+        assert_eq!(copies(&cluster, "current")[0]["generation"], 1, "{free_kib}");
+    }
+}
