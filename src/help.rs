@@ -56,6 +56,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         "Access",
         &[
             "token",
+            "invitation",
             "role",
             "team",
             "secret",

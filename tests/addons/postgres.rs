@@ -242,7 +242,8 @@ fn an_interrupted_restore_of_an_external_database_is_reported_and_never_repeated
         "{}/v1/apps/{service}/data/restore",
         cluster.nodes[0].http
     ));
-    assert!(restore.send().expect("a response").status().is_success());
+    let response = restore.json(&serde_json::json!({})).send().expect("a response");
+    assert!(response.status().is_success(), "{:?}", response.text());
     eventually("the hook is loading", || calls.exists());
     cluster.kill(1);
     let _revived = cluster.revive(1);

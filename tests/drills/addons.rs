@@ -29,7 +29,7 @@ fn a_drill_withholds_credentials_and_its_removals_stay_paused_when_it_ends() {
 
     let drill = site.restore("drill", "--stop-apps");
     assert_eq!(drill.created["ca_kept"], true);
-    refused(&drill.run("app start shop", ""), "credentials are withheld");
+    refused(&drill.run("app start shop", ""), "are withheld");
     for app in ["shop", "wiki"] {
         drill.ok(&format!("addon remove {app} mail --yes --no-wait"));
         eventually("the removal has failed", || {

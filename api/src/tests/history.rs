@@ -57,7 +57,7 @@ async fn every_read_takes_a_revision() {
         .await
         .problem(400, "query_invalid", &["`at`"]);
 
-    // Every read that takes a freshness takes a revision, but for those of the history itself, and who asks.
+    // Every read that takes a freshness takes a revision, except those of the history itself and of credentials.
     let document = site.get("/v1/openapi.json").await.ok();
     let mut without = Vec::new();
     for (path, methods) in document["paths"].as_object().expect("paths") {
@@ -75,6 +75,7 @@ async fn every_read_takes_a_revision() {
         [
             "/v1/cluster/backup",
             "/v1/diff",
+            "/v1/invitations",
             "/v1/journal",
             "/v1/journal/counts",
             "/v1/journal/retention",

@@ -89,6 +89,9 @@ fn cluster_with(voter: bool, under_way: &Value) -> Value {
 fn a_node_that_is_added_is_followed_until_it_votes() {
     let looks = AtomicUsize::new(0);
     let server = Server::start(move |request| {
+        if request.target.contains("/3/data") {
+            return Some(Answer::json(200, &json!({"apps": []})));
+        }
         if request.method == "POST" {
             return Some(Answer::json(
                 200,
@@ -117,7 +120,7 @@ fn a_node_that_is_added_is_followed_until_it_votes() {
          replacing node 3; the cluster has 3 voters and can tolerate 1 failure\n"
     );
     assert_eq!(ran.code, 0);
-    let asked = &server.seen()[0];
+    let asked = &server.seen()[1];
     assert_eq!(asked.target, "/v1/cluster/members/3/replace");
     assert_eq!(asked.json(), json!({"peer_address": "10.0.0.4:7401"}));
 }
@@ -148,7 +151,8 @@ fn a_node_that_is_added_and_removed_again_does_not_arrive() {
 #[test]
 fn a_removal_is_confirmed_and_says_what_is_left() {
     let (asked, seen) = against(200, json!({"revision": 7}), &["cluster", "remove", "3"]);
-    assert_eq!((asked.code, seen.len()), (2, 0), "{}", asked.error);
+    assert_eq!(asked.code, 2, "{}", asked.error);
+    assert!(seen.iter().all(|request| request.method == "GET"));
     let server = Server::start(|request| {
         let mut body = cluster_with(true, &Value::Null);
         if request.method == "DELETE" {

@@ -55,7 +55,7 @@ impl Signer {
             return;
         };
         let as_of = self.reader.read(secrets::sealing_key).map(|key| key.changed);
-        if self.seeds.read().unwrap_or_else(PoisonError::into_inner).as_of == as_of {
+        if as_of.is_some() && self.seeds.read().unwrap_or_else(PoisonError::into_inner).as_of == as_of {
             return;
         }
         let newest = self.reader.read(|view| seeds::DNS.newest(view));
