@@ -199,6 +199,14 @@ impl Draft<'_> {
             return Ok(());
         }
         let is_import = matches!(command, BackupCommand::Import { .. });
+        // Without a running replica, a node copies the directory, which has at most an old dump.
+        if !is_import && !backup.is_dump && is_external(self.view, &self.app)? {
+            self.record_failure(&format!(
+                "backup failed: the add-on's service app is not running; retry after `onward app start {}`",
+                self.app
+            ));
+            return Ok(());
+        }
         let own = self.latest_own_backup().map(|own| own.number);
         let protected = own.filter(|_| is_import);
         self.record_backups(BackupEvent::Made {
