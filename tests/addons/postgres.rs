@@ -140,6 +140,9 @@ fn an_import_can_be_undone_after_later_backups() {
     sql(&cluster, "shop", "UPDATE orders SET id = 2");
     told(&cluster, &format!("addon import shop postgres {dump} --yes"));
     assert_eq!(sql(&cluster, "shop", "TABLE orders"), "1");
+    let whole = std::fs::read(&dump).expect("exported");
+    std::fs::write(&dump, &whole[..whole.len() / 2]).expect("writable");
+    cluster.refusal(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
     for _ in 0..3 {
         told(&cluster, "addon backup shop postgres");
     }

@@ -42,7 +42,7 @@ impl Client {
         self.call(APP_DATA_UNDO.with(&[&app])?).await
     }
 
-    /// Keeps a backup of data that the caller is about to overwrite, and lets an undo return to it.
+    /// Keeps a backup of data that the caller has overwritten, and lets an undo return to it.
     pub async fn app_data_checkpoint(&self, app: &str, backup: Option<u64>) -> Done {
         self.call(APP_DATA_CHECKPOINT.with(&[&app])?.json(&Checkpoint { backup }))
             .await

@@ -179,12 +179,12 @@ pub struct Restore {
     pub node: Option<u64>,
 }
 
-/// Announces that the caller will overwrite an app's data in place, as an import into an add-on does.
+/// Records that the caller has overwritten an app's data in place, as an import into an add-on does.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 #[schema(as = AppDataCheckpoint)]
 pub struct Checkpoint {
-    /// A backup of the present data. Retention keeps it, and an undo restores it. Without one, there is nothing to undo.
+    /// The backup from before. Retention keeps it, and an undo restores it. Without one, there is nothing to undo.
     pub backup: Option<u64>,
 }
 

@@ -34,7 +34,7 @@ endpoints! {
     APP_DATA_COPY_DELETE => delete, Named(Write, App), writes, done;
     /// Undo the last restore of an app's data, or cancel the one in progress
     APP_DATA_UNDO => undo, Named(Write, App), writes, done;
-    /// Keep a backup of data that the caller is about to overwrite, as the target of an undo
+    /// Keep a backup of data that the caller has overwritten, as the target of an undo
     APP_DATA_CHECKPOINT => checkpoint, Named(Write, App), writes, body<Checkpoint>, done;
     /// End the alarms about an app's data that need no repair
     APP_DATA_ACKNOWLEDGE => acknowledge, Named(Write, App), writes, done;

@@ -204,40 +204,36 @@ async fn dump(session: &mut Session<'_>, target: &Target, mut file: Option<&mut 
     }
 }
 
-/// Backs up the data that an import is about to replace, and makes that backup the target of `addon restore --undo`.
-async fn checkpoint(
-    session: &mut Session<'_>,
-    target: &Target,
-    service: &str,
-    options: &ReplaceOptions,
-) -> Result {
+/// Backs up the data that an import is about to replace, and returns the backup's number.
+async fn save_present_data(session: &mut Session<'_>, target: &Target, service: &str) -> Result<Option<u64>> {
     // A server that has only just started has not reported its directory yet.
     if session.client.app_get(service).await?.value.data.is_none() {
-        return Ok(());
+        return Ok(None);
     }
-    let mut saved = None;
-    if !options.no_backup {
-        let taken = backups::take(session, service).await.map_err(|failure| {
-            Failure::Refused(format!(
-                "cannot back up {target} before the import, so {UNCHANGED}: {failure}; to import anyway, pass `--no-backup`"
-            ))
-        })?;
-        saved = taken.value.backups.first().map(|it| it.backup);
-    }
-    // A cluster below feature level 12 refuses this.
-    let recorded = session.client.app_data_checkpoint(service, saved).await;
+    let taken = backups::take(session, service).await.map_err(|failure| {
+        Failure::Refused(format!(
+            "cannot back up {target} before the import, so {UNCHANGED}: {failure}; to import anyway, pass `--no-backup`"
+        ))
+    })?;
+    let saved = taken.value.backups.first().map(|it| it.backup);
     if let Some(saved) = saved {
         let Target { app, kind } = target;
         session.output.message(&format!(
             "saved the present data as backup {saved}; to return to it, run `onward addon restore {app} {kind} {saved}`"
         ));
-        if let Err(error) = recorded {
-            session.output.message(&format!(
-                "warning: later backups may replace backup {saved}: {error}"
-            ));
-        }
     }
-    Ok(())
+    Ok(saved)
+}
+
+/// Makes the backup from before an import the target of `addon restore --undo`, and protects it from retention.
+async fn checkpoint(session: &mut Session<'_>, service: &str, saved: Option<u64>) {
+    // A cluster below feature level 12 refuses this.
+    let recorded = session.client.app_data_checkpoint(service, saved).await;
+    if let (Err(error), Some(saved)) = (recorded, saved) {
+        session.output.message(&format!(
+            "warning: later backups may replace backup {saved}: {error}"
+        ));
+    }
 }
 
 /// Replaces an add-on's data with a dump, and returns the number of bytes sent.
@@ -249,7 +245,11 @@ async fn restore(
 ) -> Result<u64> {
     const INCOMPLETE: &str = "the add-on's data may be incomplete";
     let service = target.running_service_app(session).await?;
-    checkpoint(session, target, &service, options).await?;
+    let saved = if options.no_backup {
+        None
+    } else {
+        save_present_data(session, target, &service).await?
+    };
     session.output.message(&format!("importing into {target}"));
     let which = WhichInstance::default();
     let (mut input, mut command) = session
@@ -274,13 +274,18 @@ async fn restore(
             }
         });
         tokio::select! {
-            status = &mut receiving => status?,
-            sent = &mut sending => {
-                sent.map_err(|error| Failure::Unknown(format!("cannot read the dump: {error}; {INCOMPLETE}")))?;
-                receiving.await?
+            status = &mut receiving => status,
+            sent = &mut sending => match sent {
+                Ok(()) => receiving.await,
+                Err(error) => Err(Failure::Unknown(format!("cannot read the dump: {error}; {INCOMPLETE}"))),
             }
         }
     };
+    // A rejected dump must not keep an undo from reverting the import before it.
+    if !(is_unchanged && matches!(status, Ok(1..))) {
+        checkpoint(session, &service, saved).await;
+    }
+    let status = status?;
     if status != 0 {
         let effect = if is_unchanged { UNCHANGED } else { INCOMPLETE };
         return Err(Failure::Refused(format!(

@@ -76,7 +76,7 @@ pub enum DirectoryCommand {
     },
     /// Cancel all that was in progress when the cluster's backup was taken.
     Interrupt,
-    /// Keep a backup of data that a client is about to overwrite, and let an undo return to it and no further.
+    /// Keep a backup of data that a client has overwritten, and let an undo return to it and no further.
     Checkpoint {
         backup: Option<u64>,
     },

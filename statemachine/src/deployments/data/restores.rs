@@ -123,7 +123,7 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// A client is about to overwrite the data in place, as an import does.
+    /// A client has overwritten the data in place, as an import does.
     pub(super) fn checkpoint(&mut self, backup: Option<u64>) -> Verdict {
         self.make_way()?;
         if let Some(backup) = backup {
