@@ -374,7 +374,6 @@ impl Session {
         at: Option<Revision>,
         read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send,
     ) -> Result<ReadResult<T>, Denied> {
-        let stamp = self.node.reader.barrier(freshness).await?;
         if let Freshness::AtLeast(revision) = freshness {
             let checked = self
                 .node
@@ -382,6 +381,7 @@ impl Session {
                 .read(|view| recovery::check_revision(view, revision));
             checked.map_err(PastError::Lost)?;
         }
+        let stamp = self.node.reader.barrier(freshness).await?;
         if let Some(at) = at {
             let value = self.read_at(at, read).await?;
             // Past state is reconstructed from the present state.

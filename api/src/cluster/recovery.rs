@@ -5,13 +5,15 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
-use crate::server::problem::{FIELD_INVALID, codes};
+use crate::server::problem::{FIELD_INVALID, Problem, codes};
 use crate::server::request::{Call, Fresh, Json, Params};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::recovery::{PausedWork, Recovery, Selection, Status};
 use crate::wire::system::SystemEvent;
-use onward_statemachine::recovery::{self, Cause, Command, Event, Work};
-use onward_statemachine::{Command as AnyCommand, Fault, View};
+use onward_statemachine::recovery::{self, Cause, Command, Event, Work, advances};
+use onward_statemachine::{
+    Actor, Command as AnyCommand, Fault, Reply, Revision, View, apply, objects, system,
+};
 use std::collections::BTreeSet;
 
 codes!(recovery::Refusal {
@@ -57,9 +59,53 @@ async fn get(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
 }
 
 async fn end_drill(app: App, call: Call) -> Answer {
+    advance_numbers(&app, &call.actor).await?;
     app.propose(call, AnyCommand::Recovery(Command::EndDrill))
         .await?
         .answer()
+}
+
+/// Another copy may have been restored and used since the drill began. This overtakes its numbers, and can be repeated.
+async fn advance_numbers(app: &App, actor: &Actor) -> Result<(), Problem> {
+    let found = app.read(Fresh::default(), |view| {
+        let Some(drill) = recovery::last(view)?.filter(|last| last.drill.is_some()) else {
+            return Ok((Vec::new(), Vec::new()));
+        };
+        let now = system::clock(view)?.now.max(app.dependencies.proposer.now());
+        let lag = drill.serial_lag(now);
+        let mut commands = advances::serials(view, Revision(u64::MAX), |serial| serial.wrapping_add(lag))?;
+        commands.extend(advances::etcd_revision(view, now)?);
+        Ok((commands, objects::storages(view, None, usize::MAX)?.items))
+    });
+    let (commands, storages) = found.await?.value;
+    let propose = |command| {
+        let call = Call {
+            command_id: None,
+            actor: actor.clone(),
+        };
+        app.propose(call, command)
+    };
+    for batch in commands.chunks(apply::BATCH_COMMANDS_MAX) {
+        propose(AnyCommand::Batch(batch.to_vec())).await?;
+    }
+    let node = app.dependencies.cluster.status().node;
+    for (storage, _) in storages {
+        // A storage that is being imported refuses the vote, and has no clients.
+        let voted = propose(advances::empty_transaction(
+            storage,
+            node,
+            "the restore drill ended",
+        ))
+        .await;
+        if let Ok(Reply::Objects(objects::Reply::Voted { transaction, .. })) = voted.map(|done| done.reply) {
+            propose(AnyCommand::Objects(objects::Command::Finish {
+                storage,
+                transaction,
+            }))
+            .await?;
+        }
+    }
+    Ok(())
 }
 
 async fn resume(app: App, call: Call, Json(selection): Json<Selection>) -> Answer {

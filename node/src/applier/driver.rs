@@ -169,6 +169,7 @@ mod tests {
             serial: 1,
             drill: Some(recovery::Drill {
                 suspends_tokens: None,
+                copied_at: onward_statemachine::Millis(0),
             }),
         }));
         let (context, (sender, calls)) = (node.context(), mpsc::channel());

@@ -3,12 +3,9 @@
 
 use super::restore::RestoreError;
 use super::restore_fixups::Settling;
-use onward_statemachine::dns::zones::{self, Name, Zone};
-use onward_statemachine::objects::{self, Metadata, VoteRequest};
-use onward_statemachine::recovery::{self, Cause, Drill, numbers};
-use onward_statemachine::services::kv::{self, versions};
+use onward_statemachine::recovery::{self, Cause, Drill, advances, numbers};
 use onward_statemachine::standby::FORK_GAP;
-use onward_statemachine::{Command, Fault, Reply, Revision, View, system};
+use onward_statemachine::{Command, Reply, Revision, objects, system};
 
 impl Settling<'_> {
     /// Skips the revisions that the former cluster may have used, and lands `first` together with the record of that.
@@ -42,8 +39,15 @@ impl Settling<'_> {
 
     /// Follows [`Settling::skip_revisions`]. An interrupted activation repeats it.
     pub(super) fn advance_numbers(&mut self) -> Result<(), RestoreError> {
-        self.advance_etcd_revision()?;
-        self.advance_zones()?;
+        let commands = self.disk.read(|view| {
+            let continued = recovery::skips(view)?.into_keys().next_back().unwrap_or_default();
+            let mut commands = Vec::from_iter(advances::etcd_revision(view, self.now)?);
+            commands.extend(advances::serials(view, continued, |serial| {
+                self.next_serial(serial)
+            })?);
+            Ok(commands)
+        })?;
+        self.land_all(&commands)?;
         self.advance_storages()
     }
 
@@ -51,39 +55,6 @@ impl Settling<'_> {
         numbers::next_serial(serial, self.copied_at, self.wall_time)
     }
 
-    /// No cluster makes a revision per microsecond, so the time is later than all that etcd clients have seen.
-    fn advance_etcd_revision(&mut self) -> Result<(), RestoreError> {
-        if self.disk.read(system::gate)?.feature_level >= kv::FEATURE_LEVEL {
-            let last = self.disk.read(versions::timeline)?.revision();
-            let revision = (last + versions::REVISION_MARGIN)
-                .max(self.now.0 * 1000)
-                .min(versions::REVISION_MAX);
-            self.land(Command::Kv(kv::Command::Advance { revision }))?;
-        }
-        Ok(())
-    }
-
-    /// Secondary name servers transfer a zone only if its serial has risen (RFC 1034, 4.3.5).
-    fn advance_zones(&mut self) -> Result<(), RestoreError> {
-        let commands = self.disk.read(|view| {
-            let continued = recovery::skips(view)?.into_keys().next_back().unwrap_or_default();
-            let mut commands = Vec::new();
-            for (zone, row) in zones::list(view, None, usize::MAX)?.items {
-                if row.modified < continued && owns_serial(view, &zone, &row)? {
-                    commands.push(Command::Zones(zones::Command::Change {
-                        zone,
-                        sets: Vec::new(),
-                        expect: None,
-                        soa: Some(zones::with_serial_of(&row.soa, self.next_serial(row.serial()))),
-                    }));
-                }
-            }
-            Ok(commands)
-        })?;
-        self.land_all(&commands).map(drop)
-    }
-
-    /// A ZEO client refuses a server whose last transaction is older than its cache, so each storage gets an empty one.
     fn advance_storages(&mut self) -> Result<(), RestoreError> {
         for (owner, _) in self.disk.read(objects::owners)? {
             if owner != objects::IMPORTER {
@@ -93,22 +64,8 @@ impl Settling<'_> {
         }
         let storages = self.disk.read(|view| objects::storages(view, None, usize::MAX))?;
         for (storage, _) in storages.items {
-            let vote = objects::Command::Vote {
-                storage,
-                transaction: None,
-                owner: self.node,
-                pieces: Vec::new(),
-                ballot: VoteRequest {
-                    metadata: Metadata {
-                        description: self.reason.as_bytes().to_vec(),
-                        ..Metadata::default()
-                    },
-                    tid: None,
-                    ops: Vec::new(),
-                    blobs: Vec::new(),
-                },
-            };
-            let finished = self.land(Command::Objects(vote)).and_then(|reply| match reply {
+            let vote = advances::empty_transaction(storage, self.node, self.reason);
+            let finished = self.land(vote).and_then(|reply| match reply {
                 Reply::Objects(objects::Reply::Voted { transaction, .. }) => {
                     self.land(Command::Objects(objects::Command::Finish {
                         storage,
@@ -124,13 +81,4 @@ impl Settling<'_> {
         }
         Ok(())
     }
-}
-
-/// The serial of a secondary zone is its primary's, and that of a pre-signed zone is covered by a signature.
-fn owns_serial(view: &dyn View, zone: &Name, row: &Zone) -> Result<bool, Fault> {
-    let is_presigned = matches!(
-        zones::node(view, &row.content(zone), zone)?,
-        zones::Node::Sets(sets) if sets.contains_key(&zones::kind::RRSIG)
-    );
-    Ok(!is_presigned && zones::origin(view, zone)?.is_none())
 }

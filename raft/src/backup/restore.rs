@@ -309,6 +309,7 @@ impl Restoring<'_> {
         let mut settling = Settling::new(&options.data_dir, disk, now, origin, NodeId(header.node_max))?;
         let drill = options.drill.then_some(Drill {
             suspends_tokens: options.suspend_tokens.then_some(Revision(header.revision)),
+            copied_at: settling.copied_at,
         });
         settling.skip_revisions(Cause::Restore, drill, disk.read(recovery::interruptions)?)?;
         settling.allocate_node()?;

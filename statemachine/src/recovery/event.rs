@@ -21,10 +21,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             LAST.put(txn, &(), recovery);
         }
         Event::DrillEnded => {
+            let drill = LAST.expect(txn, &())?;
             let recovery = Recovery {
                 drill: None,
                 in_service: ctx.now,
-                ..LAST.expect(txn, &())?
+                serial: drill.serial.wrapping_add(drill.serial_lag(ctx.now)),
+                ..drill
             };
             LAST.put(txn, &(), &recovery);
         }

@@ -7,6 +7,7 @@
 //!
 //! Owns the tables `recoveries`, `last recovery` and `paused work`.
 
+pub mod advances;
 mod command;
 mod drill;
 mod event;

@@ -32,9 +32,14 @@ pub fn skipped_revision(shared: Revision, now: Millis) -> Revision {
 pub fn next_serial(serial: u32, then: Millis, now: Millis) -> u32 {
     let least = u64::from(serial) + SERIAL_MARGIN;
     let to_align = (then.0 / TICK_MS).wrapping_sub(least) % ALIGNMENT;
+    ((least + to_align) as u32).wrapping_add(serial_rise(then, now))
+}
+
+/// The part of a serial's jump that grows with the age of the backup.
+pub(super) fn serial_rise(then: Millis, now: Millis) -> u32 {
     let ticks = (now.0 / TICK_MS).saturating_sub(then.0 / TICK_MS);
     let seconds = ticks.saturating_sub(TICKS_MAX) * TICK_MS / 1000;
-    (least + to_align + ticks.min(TICKS_MAX) + seconds.min(SECONDS_MAX)) as u32
+    (ticks.min(TICKS_MAX) + seconds.min(SECONDS_MAX)) as u32
 }
 
 #[cfg(test)]

@@ -4,6 +4,9 @@ use crate::core::{Fault, Millis, Range, Revision, View, Violation};
 use crate::log::{journal, standby, system};
 use std::collections::BTreeMap;
 
+/// No replica is this many revisions behind its own cluster. A restore one second later starts as far ahead.
+const LAG_MAX: u64 = 1_000_000;
+
 /// A revision that only the former cluster of a recovery can have had.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
@@ -34,8 +37,12 @@ pub fn check_revision(view: &dyn View, revision: Revision) -> Result<Result<(), 
     let next = skips(view)?
         .into_iter()
         .find(|(continued, _)| *continued > revision);
-    Ok(match next {
-        Some((_, shared)) if shared < revision => Err(Lost { revision, shared }),
+    Ok(match (next, last(view)?) {
+        (Some((_, shared)), _) if shared < revision => Err(Lost { revision, shared }),
+        // It comes from a cluster that was restored after this one, and would be awaited forever.
+        (None, Some(Recovery { shared, .. })) if revision.0 > system::clock(view)?.revision.0 + LAG_MAX => {
+            Err(Lost { revision, shared })
+        }
         _ => Ok(()),
     })
 }

@@ -1,4 +1,4 @@
-use super::Work;
+use super::{Work, numbers};
 use crate::core::{Millis, Revision, Table, Tables};
 use crate::keys;
 use serde::{Deserialize, Serialize};
@@ -33,6 +33,17 @@ pub enum Cause {
 pub struct Drill {
     /// The tokens that were created up to this revision are rejected, because some may have been revoked since.
     pub suspends_tokens: Option<Revision>,
+    /// When the backup was taken.
+    pub copied_at: Millis,
+}
+
+impl Recovery {
+    /// How much higher the serials would be if the drill's backup were restored at `now` instead.
+    pub fn serial_lag(&self, now: Millis) -> u32 {
+        let rise = |drill: Drill, at| numbers::serial_rise(drill.copied_at, at);
+        self.drill
+            .map_or(0, |drill| rise(drill, now).saturating_sub(rise(drill, self.at)))
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
