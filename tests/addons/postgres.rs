@@ -7,7 +7,7 @@ use crate::support::secure::open_folder;
 use crate::support::{Cluster, eventually};
 use std::os::unix::fs::PermissionsExt;
 
-fn sql(cluster: &Cluster, app: &str, statement: &str) -> String {
+pub fn sql(cluster: &Cluster, app: &str, statement: &str) -> String {
     let arguments = ["addon", "shell", app, "postgres", "--", "-XAtc", statement];
     cluster.ok(&arguments).trim().to_owned()
 }
@@ -19,7 +19,7 @@ fn sql_in_app(cluster: &Cluster, app: &str, statement: &str) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
-fn service_app(cluster: &Cluster, app: &str) -> String {
+pub fn service_app(cluster: &Cluster, app: &str) -> String {
     let listed = json(cluster, &format!("addon list {app}"));
     let name = listed["addons"][0]["service_app"].as_str();
     name.unwrap_or_else(|| panic!("no service app: {listed}"))
@@ -148,6 +148,13 @@ fn an_import_can_be_undone_after_later_backups() {
     }
     told(&cluster, "addon restore shop postgres --undo --yes");
     assert_eq!(sql(&cluster, "shop", "TABLE orders"), "2");
+
+    told(
+        &cluster,
+        &format!("app stop {} --yes", service_app(&cluster, "shop")),
+    );
+    let refusal = cluster.refusal(&["addon", "shell", "shop", "postgres"]);
+    assert!(refusal.contains("its service app is stopped"), "{refusal}");
 }
 
 #[test]

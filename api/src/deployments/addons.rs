@@ -13,6 +13,7 @@ use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::addons::{self, Id, State};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances};
+use onward_statemachine::recovery;
 use onward_statemachine::{Command, Fault, View};
 
 codes!(addons::Refusal {
@@ -87,14 +88,23 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
         return Ok(("restoring", None));
     }
     let failure = backups.failure.map(|(_, reason)| reason);
+    let serving = instances::serving(view, name)?.unwrap_or_default();
+    let app = apps::get(view, name)?;
+    if let Some(id) = recovery::withheld_addon(view, name)? {
+        return Ok(("stopped", Some(recovery::Refusal::Withheld { id }.to_string())));
+    }
+    // A new service app is not running either, until its first deploy.
+    if app.as_ref().is_some_and(|app| !app.running) && serving.last_rollout.0 > 0 {
+        let reason = format!("its service app is stopped; run `onward app start {name}`");
+        return Ok(("stopped", Some(reason)));
+    }
     // The service app of an external server is only a client.
     if service.is_external() {
         return Ok((if failure.is_some() { "degraded" } else { "unknown" }, failure));
     }
-    let Some(app) = apps::get(view, name)?.filter(|app| app.running) else {
-        return Ok(("stopped", None));
+    let Some(app) = app.filter(|app| app.running) else {
+        return Ok(("starting", None));
     };
-    let serving = instances::serving(view, name)?.unwrap_or_default();
     let mut is_up = !serving.active.is_empty();
     let mut problem = None;
     if let Some(data) = data::get(view, name)? {
@@ -109,6 +119,9 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     }
     let trouble = trouble.map(|trouble| {
         let what = match trouble {
+            instances::Trouble::Crashing { .. } if is_up => {
+                "is running, but has crashed repeatedly in the last minutes"
+            }
             instances::Trouble::Crashing { .. } => "keeps crashing",
             _ if is_up => "has a problem",
             _ => "is not running",

@@ -14,6 +14,7 @@ use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, RestoreStep,
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
+use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
@@ -122,7 +123,16 @@ endpoints! {
 async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let name = Name(name);
     let found = app.read(read.fresh, |view| {
-        let backups = described(data::backups(view, &name)?, &data::directories(view, &name)?);
+        let directories = data::directories(view, &name)?;
+        let mut backups = described(data::backups(view, &name)?, &directories);
+        if let Some(Undo::Directory(id)) = directories.undo
+            && let Some(copy) = directories.copy(id)
+        {
+            // The node may have been lost, or may not have joined since the cluster was restored.
+            let members = app.dependencies.cluster.status().members;
+            backups.can_undo = members.iter().any(|member| member.id == copy.node)
+                || agents::get(view, copy.node)?.is_some_and(|agent| agent.is_ready());
+        }
         Ok(apps::get(view, &name)?.map(|_| backups))
     });
     found.await?.or_else(|| missing(&name))?.answer()

@@ -190,7 +190,6 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
     let mut question = format!("revoke token `{name}`");
     // The caller may lack the permission to read what it may revoke.
     if !yes
-        && session.output.interactive()
         && let Ok(found) = session.client.token_dependents(&name).await
         && !found.value.descendants.is_empty()
     {

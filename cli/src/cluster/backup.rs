@@ -8,9 +8,11 @@ mod files;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api_client::backup::Summary;
+use onward_api_client::client::Paging;
 use onward_api_client::client::{Consistency, Download, Error};
 use onward_api_client::wire::Time;
 use onward_api_client::wire::backup::{KnownTo, Schedule};
+use onward_api_client::wire::latest::apps::App;
 use serde::Serialize;
 use std::fs::{File, Permissions, TryLockError};
 use std::io::Write;
@@ -85,7 +87,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
         let files = download.files().count() as u64;
         let apps = download.apps_without_backup();
         let summary = download.finish()?;
-        warn_of_app_data(session, &apps);
+        warn_of_app_data(session, &apps).await;
         session
             .output
             .message(&format!("backed up revision {}", summary.header.revision));
@@ -118,7 +120,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     // Store the files first, so that a backup under its final name is complete.
     let missing_files = files::store(session, &arguments, &summary.header, &files).await?;
     target.finish()?;
-    warn_of_app_data(session, &apps_without_backup);
+    warn_of_app_data(session, &apps_without_backup).await;
     let stored = files.len() - missing_files.len();
     let done = Done {
         missing_files,
@@ -138,7 +140,16 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     })
 }
 
-fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
+async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
+    // The backup is complete even if the caller may not list apps.
+    let listed = session.client.app_list(Paging::default()).await;
+    let has_old_data = |app: &App| app.data.is_some() && !apps.contains(&app.name);
+    if listed.is_ok_and(|listed| listed.value.items.iter().any(has_old_data)) {
+        session.output.message(
+            "note: this backup has the data of apps and add-ons only as of their own last backups; to include newer data, \
+             run `onward app backup APP` or `onward addon backup APP TYPE` first",
+        );
+    }
     for app in apps {
         session.output.message(&format!(
             "warning: this backup does not include the data of app `{app}`; run `onward app backup {app}`, then back up \

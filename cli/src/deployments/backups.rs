@@ -2,7 +2,7 @@
 
 use super::backup_files;
 use super::reason::with_quoted;
-use crate::shell::{Cell, Failure, Result, Session, Table, exact, printable, size};
+use crate::shell::{Cell, Failure, Result, Session, Table, age, exact, printable, size};
 use clap::Args;
 use onward_api_client::client::Consistency;
 use onward_api_client::wire::Stamped;
@@ -67,8 +67,8 @@ pub struct Delete {
 pub struct Move {
     /// The name of the app
     app: String,
-    /// The ID of the destination node
-    node: u64,
+    /// The ID or the name of the destination node
+    node: String,
 }
 
 pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
@@ -94,9 +94,12 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
                 } else {
                     "file copy"
                 }),
-                Cell::from(backup.node),
+                // An upload comes from no node.
+                Cell::maybe((backup.node != 0).then_some(backup.node)),
                 Cell::maybe(if backup.rejected {
                     Some("upload whose restore failed or was undone")
+                } else if found.value.undo_backup == Some(backup.backup) {
+                    Some("restored by --undo")
                 } else {
                     backup.protected.then_some("last backup of replaced data")
                 }),
@@ -210,6 +213,10 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
             exact(it.made_at)
         );
         session.output.confirm(&what, yes)?;
+        let age = age(it.made_at, session.now);
+        session
+            .output
+            .message(&format!("{app}: backup {} was taken {age} ago", it.backup));
     }
     let backup = chosen.map(|it| it.backup).or(backup);
     let asked = session
@@ -220,6 +227,7 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
 }
 
 pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node }: Move) -> Result {
+    let node = super::node::resolve(session, &node).await?;
     let asked = session.client.app_data_move(&app, node).await?;
     arrive(session, &app, asked.revision).await
 }

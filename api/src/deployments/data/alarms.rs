@@ -3,7 +3,7 @@
 use crate::convert::time;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Absence, Data, Directories, Kind};
-use onward_statemachine::{Fault, Millis, View};
+use onward_statemachine::{Fault, Millis, View, recovery};
 
 /// Data that an app cannot use, and writes that a failover has lost.
 pub(crate) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
@@ -43,6 +43,9 @@ pub(crate) fn critical(
     let node = data.node;
     if data.waiting_since.is_some() || row.absence == Some(Absence::Removed) {
         let advice = match row.absence {
+            _ if recovery::is_drill(view)? => {
+                "this cluster is a drill, which that node must not join. To test the app"
+            }
             None => "start that node. If the node is permanently lost",
             Some(Absence::NotRejoined) => {
                 "the cluster was restored, so that machine must join it again. If the machine is permanently lost"
@@ -64,7 +67,7 @@ pub(crate) fn critical(
     } else if row.was_emptied {
         texts.push(format!(
             "the data directory of app `{app}` on node {node} was emptied, and the app has written new files since: run \
-             `onward app restore {app}`, which uses the last backup from before; if the app empties the directory \
+             `onward app restore {app}`, which uses the last backup from before and keeps those files in a copy; if the app empties the directory \
              itself, run `onward app data acknowledge {app}`"
         ));
     }

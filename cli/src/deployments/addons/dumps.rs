@@ -225,7 +225,8 @@ async fn save_present_data(session: &mut Session<'_>, target: &Target, service: 
     Ok(saved)
 }
 
-/// Makes the backup from before an import the target of `addon restore --undo`, and protects it from retention.
+/// Makes a backup the target of `addon restore --undo`, and protects it from retention. This precedes the import, which
+/// may complete even if this process is killed.
 async fn checkpoint(session: &mut Session<'_>, service: &str, saved: Option<u64>) {
     // A cluster below feature level 12 refuses this.
     let recorded = session.client.app_data_checkpoint(service, saved).await;
@@ -250,6 +251,8 @@ async fn restore(
     } else {
         save_present_data(session, target, &service).await?
     };
+    let earlier = session.client.app_backups(&service).await?.value.undo_backup;
+    checkpoint(session, &service, saved).await;
     session.output.message(&format!("importing into {target}"));
     let which = WhichInstance::default();
     let (mut input, mut command) = session
@@ -282,8 +285,8 @@ async fn restore(
         }
     };
     // A rejected dump must not keep an undo from reverting the import before it.
-    if !(is_unchanged && matches!(status, Ok(1..))) {
-        checkpoint(session, &service, saved).await;
+    if is_unchanged && matches!(status, Ok(1..)) {
+        checkpoint(session, &service, earlier).await;
     }
     let status = status?;
     if status != 0 {

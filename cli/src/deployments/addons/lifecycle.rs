@@ -57,7 +57,11 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         waiting,
     } = arguments;
     let Target { app, kind } = &target;
-    let is_new = target.find(&session.client).await?.is_none();
+    let existing = target.find(&session.client).await?;
+    if let Some(addon) = &existing {
+        super::refuse_if_stopped(&target, &addon.value)?;
+    }
+    let is_new = existing.is_none();
     let is_new_app = create::find(session, app).await?.is_none();
     if is_new_app {
         create::create(session, app, None).await?;

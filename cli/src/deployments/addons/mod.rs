@@ -161,6 +161,7 @@ impl Target {
         let mut is_announced = false;
         loop {
             let addon = self.get(&session.client).await?;
+            refuse_if_stopped(self, &addon)?;
             // An external database is ready a moment before its service app exists.
             let is_starting = (addon.state == AddonState::Creating && addon.failure.is_none())
                 || (addon.external && started.elapsed() < START_TIMEOUT / 10);
@@ -192,6 +193,17 @@ impl Target {
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// Fails for an add-on that will not start by itself.
+fn refuse_if_stopped(target: &Target, addon: &Addon) -> Result {
+    match (addon.health.as_deref(), &addon.health_reason) {
+        (Some("stopped"), Some(reason)) => Err(Failure::Refused(format!(
+            "{target} is not available: {}",
+            printable(reason)
+        ))),
+        _ => Ok(()),
     }
 }
 

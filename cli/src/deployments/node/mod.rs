@@ -82,7 +82,7 @@ pub struct Label {
 }
 
 /// The ID of a node. A number needs no lookup, so it also works for a node that has not joined yet.
-async fn resolve(session: &Session<'_>, node: &str) -> Result<u64> {
+pub(super) async fn resolve(session: &Session<'_>, node: &str) -> Result<u64> {
     if let Ok(id) = node.parse() {
         return Ok(id);
     }

@@ -126,7 +126,8 @@ impl Draft<'_> {
     /// A client has overwritten the data in place, as an import does.
     pub(super) fn checkpoint(&mut self, backup: Option<u64>) -> Verdict {
         self.make_way()?;
-        if let Some(backup) = backup {
+        // An earlier checkpoint becomes the target of an undo again if the import after it was rejected.
+        if let Some(backup) = backup.filter(|backup| !self.row.final_backups.contains(backup)) {
             if self.backups.get(backup).is_none() {
                 return self.refuse(|app| Refusal::BackupNotFound { app });
             }
