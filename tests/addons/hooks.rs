@@ -394,6 +394,19 @@ fn create_site_admin(server: &Addon) -> String {
     )
 }
 
+/// As [`site_postgres`], with its files in a new directory.
+pub fn site_postgres_in(directory: &std::path::Path) -> (Addon, String) {
+    fs::create_dir(directory).expect("writable");
+    let mut server = Addon::new(&POSTGRES, "site_server", None);
+    server
+        .environment
+        .insert("DATA_DIR", directory.display().to_string());
+    server.serve();
+    server.ensure();
+    let url = create_site_admin(&server);
+    (server, url)
+}
+
 /// A PostgreSQL server outside of any cluster, and its administrator's URL.
 pub fn site_postgres() -> (Addon, String) {
     let server = Addon::managed(&POSTGRES, "site_server");

@@ -1,4 +1,4 @@
 //! Add-ons with real servers.
 
 pub mod hooks;
-mod postgres;
+pub mod postgres;

@@ -2,7 +2,7 @@
 
 use super::{RUN, Source, alarms, answers, ask, declare, home, json, told};
 use crate::support::command::words;
-use crate::support::{Cluster, Process, eventually};
+use crate::support::{Cluster, eventually};
 use serde_json::Value;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,7 @@ fn text(copy: &Value, field: &str) -> String {
 }
 
 /// Deploys `web` with this word in its data, and returns its directory.
-fn deploy(cluster: &Cluster, lines: &[&str], word: &str) -> PathBuf {
+pub(super) fn deploy(cluster: &Cluster, lines: &[&str], word: &str) -> PathBuf {
     declare(cluster, "web", lines);
     Source::new().deploy(cluster, "web");
     ask(cluster, &format!("web/keep/{word}"));
@@ -202,113 +202,4 @@ fn a_database_in_the_working_directory_is_kept_with_a_warning() {
     }));
     told(&cluster, "app data acknowledge web");
     eventually("the alarm ends", || !alarms(&cluster).contains("notes.db"));
-}
-
-fn restoring(cluster: &Cluster) -> Value {
-    json(cluster, "app backups web")["restoring"].clone()
-}
-
-fn request_restore(cluster: &Cluster, backup: u64) {
-    let request = cluster
-        .http
-        .post(format!("{}/v1/apps/web/data/restore", cluster.nodes[0].http));
-    let response = request.json(&serde_json::json!({ "backup": backup })).send();
-    assert!(response.expect("a response").status().is_success());
-}
-
-/// The server has no chance to clean up, and is killed once in each step that the API shows.
-#[test]
-#[ignore = "restarts a server many times"]
-fn a_restore_survives_a_kill_in_each_step() {
-    let cluster = Cluster::start(1);
-    let run = r#"  run: cp "$DATA_DIR/kept" "$DATA_DIR/backup/dump""#;
-    let load = r#"  restore: sleep 1; grep -v bad "$DATA_DIR/backup/dump" | tr -d '\n' >>"$DATA_DIR/kept""#;
-    deploy(&cluster, &[RUN, "drain_ms: 0", "backup:", run, load], "monday");
-    told(&cluster, "app backup web");
-    ask(&cluster, "web/keep/bad");
-    told(&cluster, "app backup web");
-
-    let mut server: Option<Process> = None;
-    let steps = ["unpacking", "switching", "checking", "loading", "reverting"];
-    for (backup, step) in [1, 2]
-        .into_iter()
-        .flat_map(|backup| steps.map(|step| (backup, step)))
-    {
-        ask(&cluster, "web/keep/tuesday");
-        let marker = PathBuf::from(ask(&cluster, "web/env/DATA_DIR")).join(".onward-id");
-        request_restore(&cluster, backup);
-        let url = format!("{}/v1/apps/web/backups", cluster.nodes[0].http);
-        // Some steps last only milliseconds.
-        loop {
-            let found: Value = cluster
-                .http
-                .get(&url)
-                .send()
-                .and_then(|it| it.json())
-                .expect("JSON");
-            let is_loading = fs::read_to_string(&marker).is_ok_and(|text| text.contains("partly-loaded"));
-            if found["restoring"].is_null()
-                || found["restoring"]["step"] == step
-                || (step == "loading" && is_loading)
-            {
-                break;
-            }
-        }
-        match server.take() {
-            Some(server) => server.kill(),
-            None => cluster.kill(1),
-        }
-        server = Some(cluster.revive(1));
-        eventually("the restore ends", || {
-            json(&cluster, "app backups web")["backups"].is_array() && restoring(&cluster).is_null()
-        });
-        let has_failed = json(&cluster, "app backups web")["failure"].is_string();
-        assert!(has_failed || backup == 1, "{step}");
-        answers(
-            &cluster,
-            "web/kept",
-            if has_failed { "tuesday" } else { "monday" },
-        );
-    }
-}
-
-/// Unmounts a file system when it is dropped.
-struct Mount(PathBuf);
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        let _ = std::process::Command::new("umount")
-            .arg("--lazy")
-            .arg(&self.0)
-            .status();
-    }
-}
-
-#[test]
-#[ignore = "requires root, to mount a small file system"]
-fn a_restore_on_a_full_disk_changes_nothing() {
-    let cluster = Cluster::start(1);
-    let disk = Mount(cluster.nodes[0].dir.join("data-apps"));
-    fs::create_dir_all(&disk.0).expect("writable");
-    let mount = std::process::Command::new("mount")
-        .args(words("-t tmpfs -o size=4m tmpfs"))
-        .arg(&disk.0)
-        .status();
-    assert!(mount.expect("mount runs").success());
-    let run = r#"  run: head -c 1M /dev/urandom >"$DATA_DIR/backup/dump""#;
-    let load = r#"  restore: cat "$DATA_DIR/backup/dump" >"$DATA_DIR/kept""#;
-    deploy(&cluster, &[RUN, "drain_ms: 0", "backup:", run, load], "tuesday");
-    told(&cluster, "app backup web");
-
-    // The space runs out while the backup is unpacked, while its directory is marked, and while the dump is loaded.
-    let filler = disk.0.join(".filler");
-    for free_kib in [0, 512, 1024, 1028, 1536] {
-        let _ = fs::write(&filler, vec![0; 4 << 20]);
-        let file = fs::File::options().write(true).open(&filler).expect("the filler");
-        file.set_len(file.metadata().expect("its size").len() - (free_kib << 10))
-            .expect("writable");
-        cluster.refusal(&words("app restore web --yes"));
-        answers(&cluster, "web/kept", "tuesday");
-        assert_eq!(copies(&cluster, "current")[0]["generation"], 1, "{free_kib}");
-    }
 }

@@ -12,6 +12,7 @@ mod ordinary;
 mod private_names;
 mod processes;
 mod releases;
+mod restores;
 mod shop;
 mod sites;
 
