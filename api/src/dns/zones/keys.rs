@@ -180,21 +180,39 @@ async fn sign(
     propose(&app, call, (zone, found), denial, keys, expect).await
 }
 
+/// How often a change of keys is repeated if records, but not the keys, have changed since the zone was read.
+const RETRIES_MAX: usize = 10;
+
 async fn propose(
     app: &App,
-    call: Call,
-    (zone, found): (Name, Zone),
+    mut call: Call,
+    (zone, mut found): (Name, Zone),
     denial: Denial,
     keys: Vec<SigningKey>,
     expect: Option<Revision>,
 ) -> Answer {
-    let command = Command::Sign {
-        zone,
-        denial,
-        keys,
-        expect: expect.or(Some(found.modified)),
-    };
-    app.propose(call, AnyCommand::Zones(command)).await?.answer()
+    let keys_of = |row: &Zone| row.signing.as_ref().map(|it| (it.denial, it.keys.clone()));
+    let mut retries = if expect.is_some() { 0 } else { RETRIES_MAX };
+    loop {
+        let command = Command::Sign {
+            zone: zone.clone(),
+            denial,
+            keys: keys.clone(),
+            expect: expect.or(Some(found.modified)),
+        };
+        let problem = match app.propose(call.clone(), AnyCommand::Zones(command)).await {
+            Err(problem) if problem.0.code == "zone_revision_mismatch" && retries > 0 => problem,
+            result => return result?.answer(),
+        };
+        let current = zone_of(app, &zone).await?;
+        if keys_of(&current) != keys_of(&found) {
+            return Err(problem);
+        }
+        // The idempotency key now stands for the refusal.
+        call.command_id = None;
+        found = current;
+        retries -= 1;
+    }
 }
 
 async fn unsign(
