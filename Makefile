@@ -26,8 +26,23 @@ datacenter: ## Start three racks with routers, servers and machines in network n
 .PHONY: test
 test: ## Run what CI runs: install missing dependencies, lint, and test
 	@scripts/install-deps test
-	@$(MAKE) --no-print-directory verify
+	@$(MAKE) --no-print-directory fmt-check shellcheck ruff
 	@scripts/test
+
+.PHONY: check
+check: fmt-check shellcheck ## Check formatting, Clippy, unit tests and golden tests; needs no root
+	$(cargo) clippy --workspace --all-targets --locked -- -D warnings
+	@scripts/nextest --lib --test scripts --filterset 'not (package(onward-jepsen) & test(/^(cluster|nemesis|net)::tests::/))'
+
+.PHONY: site-test
+site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FILE; requires root)
+	@scripts/install-deps test
+	@scripts/site-test $(if $(REPLAY),--replay $(REPLAY),--seed $(or $(SEED),1) --minutes $(or $(MINUTES),15))
+
+.PHONY: simulation
+simulation: # The tests that need simulated nodes. No binary is built, so that no server gets that feature.
+	@scripts/nextest --features onward-jepsen/simulation --lib --test simulation --test-threads num-cpus \
+		--filterset 'binary(simulation) | test(/^sim::/)'
 
 .PHONY: nightly
 nightly: ## Run a daily rotating subset of the long tests and fault tests (at most 60 minutes)
@@ -40,7 +55,7 @@ long-tests: ## Run the tests that are too slow for `make test`
 	@scripts/long-tests
 
 .PHONY: verify
-verify: fmt-check shellcheck clippy deny ## Check formatting, lints and licenses without changing files
+verify: fmt-check shellcheck ruff clippy deny ## Check formatting, lints and licenses without changing files
 
 .PHONY: fmt-check
 fmt-check:
@@ -51,6 +66,10 @@ fmt-check:
 shellcheck:
 	shellcheck --external-sources --source-path scripts scripts/* .ci/run packaging/debian/p* \
 		appliers/deployments/hooks/* cloud/scripts/* examples/addon-hook/* tests/cloud/*.sh tests/etcd/*.sh tests/kubernetes/*.sh tests/support/*.sh
+
+.PHONY: ruff
+ruff:
+	"$$(scripts/install-tool ruff)/ruff" check --no-cache --line-length 120 jepsen/site/programs
 
 .PHONY: clippy
 clippy: # The features add the simulator and the planted bugs. Only two libraries have code that they turn off.
@@ -112,7 +131,7 @@ ifeq ($(filter-out fleet,$(ONLY)),)
 endif
 
 .PHONY: reference
-reference: ## Regenerate the CLI, manifest, settings, metrics and HTTP API pages in docs/reference
+reference: ## Regenerate the pages in docs/reference, and pin new definitions in tests/contract
 	@scripts/install-deps test
 	UPDATE_DOCS=1 $(cargo) test --workspace --locked --no-fail-fast --bin onward --test e2e reference_is_current
 
@@ -124,7 +143,8 @@ pictures: ## Regenerate the console screenshots in docs/pictures
 .PHONY: jepsen
 jepsen: ## Run the fault tests that CI runs: three cluster runs and 120 simulator seeds
 	@scripts/install-deps test
-	@scripts/jepsen smoke
+	@scripts/nextest --filterset 'binary_id(onward-jepsen::smoke)'
+	@$(MAKE) --no-print-directory simulation
 
 .PHONY: jepsen-nightly
 jepsen-nightly: ## Run the full fault matrix and 10,000 simulator seeds (takes hours)

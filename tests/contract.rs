@@ -3,7 +3,11 @@
 //!
 //! The files below `tests/contract` say what there was. Lines are never taken away; a new release adds its own.
 
+mod agent_protocol;
+mod layout;
+mod pinned;
 mod program;
+mod signatures;
 
 use crate::support::{alone, http_client};
 use std::collections::BTreeSet;

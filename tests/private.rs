@@ -54,7 +54,7 @@ fn open(folder: &Path) {
 #[test]
 fn no_other_account_gets_at_what_a_server_stores() {
     if !nix::unistd::Uid::effective().is_root() {
-        return;
+        return onward_testing::skip("switching users requires root");
     }
     let dir = open_folder();
     let machine = Machine::new(dir.path(), 1);

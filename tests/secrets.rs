@@ -96,6 +96,8 @@ fn an_app_is_given_a_secret_that_nobody_else_sees() {
         assert_ne!(served_here("who").trim(), "0");
         assert_eq!(served_here("built"), "", "the build ran as somebody else, too");
         assert_eq!(served_here("stolen"), "");
+    } else {
+        onward_testing::skip("running apps as another user requires root");
     }
 
     // Secrets are put and read while another key takes the place of theirs, again and again.

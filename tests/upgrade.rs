@@ -5,7 +5,7 @@
 use crate::support::command::{said, status_text, words};
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::peers::told;
-use crate::support::{ONWARD, Process, eventually, signal};
+use crate::support::{Cluster, ONWARD, Process, agents, eventually, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::fs;
@@ -230,6 +230,41 @@ fn from_46b0d237_with_app_data_and_without_a_false_divergence() {
                 .expect("it runs"),
         );
     }
+}
+
+#[test]
+fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
+    use crate::running::{RUN, Source, answers, ask, declare, home, json, told};
+    let cluster = Cluster::start_with_keys(1);
+    let dir = cluster.agent_dir("old");
+    let released = unpack("46b0d237", &dir);
+    let token = cluster.join_token(&["--builder"]);
+    said(&agents::join_with(
+        &released,
+        &dir,
+        &cluster.nodes[0].http,
+        &token,
+    ));
+    let _agent = agents::run_with(&released, &dir);
+    eventually("the agent is ready", || cluster.listed(1001)["offer"].is_object());
+    told(&cluster, "settings set apps.run_on_servers=false");
+    told(
+        &cluster,
+        &format!("secret put word --file {}", cluster.file("word", "sesame")),
+    );
+    declare(&cluster, "web", &[RUN, "secrets: {WORD: word}"]);
+    Source::new().deploy(&cluster, "web");
+    answers(&cluster, "web/env/WORD", "sesame");
+
+    ask(&cluster, "web/keep/monday");
+    assert_eq!(home(&cluster, "web"), 1001);
+    told(&cluster, "app backup web");
+    cluster.ok(&["exec", "web", "--", "sh", "-c", "printf tuesday >$DATA_DIR/kept"]);
+    answers(&cluster, "web/kept", "tuesday");
+    told(&cluster, "app restore web --yes");
+    answers(&cluster, "web/kept", "monday");
+    told(&cluster, "logs web");
+    assert_eq!(json(&cluster, "alarm list")["critical"], 0);
 }
 
 #[test]

@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn it_has_a_journal_and_is_gone_afterwards() {
         if !nix::unistd::Uid::effective().is_root() || !Path::new("/dev/loop-control").exists() {
-            eprintln!("skipped: it takes root, and a kernel with loop devices");
+            onward_testing::skip("it requires root, and a kernel with loop devices");
             return;
         }
         let dir = tempfile::tempdir().expect("a directory");

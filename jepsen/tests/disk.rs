@@ -49,7 +49,7 @@ struct Node {
 }
 
 impl Node {
-    /// Starts one; `None`, with the reason printed, where no such disk can be mounted.
+    /// Starts one; `None`, where no such disk can be mounted.
     async fn start(seed: u64) -> Option<Node> {
         Node::configured(seed, "").await
     }
@@ -57,7 +57,7 @@ impl Node {
     /// The same with these settings of `[peer]`.
     async fn configured(seed: u64, settings: &str) -> Option<Node> {
         if let Err(reason) = disk::usable() {
-            eprintln!("not tested: {reason}");
+            onward_testing::skip(reason);
             return None;
         }
         let dir = tempfile::tempdir().expect("a directory");

@@ -89,7 +89,7 @@ fn a_restore_pauses_the_work_on_machines_until_it_is_resumed_or_cancelled() {
 #[test]
 fn an_address_that_was_leased_after_the_backup_is_not_offered_again() {
     if !nix::unistd::geteuid().is_root() {
-        eprintln!("skipped: a ping requires CAP_NET_RAW");
+        onward_testing::skip("a ping requires CAP_NET_RAW");
         return;
     }
     let (site, original) = Site::start();

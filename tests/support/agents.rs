@@ -37,7 +37,11 @@ impl Drop for OwnAgent {
 
 /// Runs `onward agent join` with the configuration in `dir`.
 pub fn join(dir: &Path, url: &str, token: &str) -> Output {
-    let mut child = Command::new(ONWARD)
+    join_with(Path::new(ONWARD), dir, url, token)
+}
+
+pub fn join_with(binary: &Path, dir: &Path, url: &str, token: &str) -> Output {
+    let mut child = Command::new(binary)
         .args(["agent", "join", url, "-o", "json", "--config"])
         .arg(dir.join("onward.toml"))
         .stdin(Stdio::piped())
@@ -51,11 +55,15 @@ pub fn join(dir: &Path, url: &str, token: &str) -> Output {
 
 /// Runs the agent whose configuration is in `dir`.
 pub fn run(dir: &Path) -> OwnAgent {
+    run_with(Path::new(ONWARD), dir)
+}
+
+pub fn run_with(binary: &Path, dir: &Path) -> OwnAgent {
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(dir.join("onward.log"));
-    let child = Command::new(ONWARD)
+    let child = Command::new(binary)
         .args(["agent", "--exit-with-parent", "--config"])
         .arg(dir.join("onward.toml"))
         .stdin(Stdio::null())

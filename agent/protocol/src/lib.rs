@@ -5,8 +5,8 @@
 //! [`Instruction`] of a server has a stream of its own. App traffic and builds use separate connections between the nodes, so
 //! that they do not depend on a server.
 //!
-//! Messages are encoded like the log's values. A change to any type in them requires a new ALPN protocol. Servers
-//! are upgraded before their agents, so they must also keep accepting the protocol of the previous release.
+//! Messages are encoded like the log's values. Servers are upgraded before their agents, so a type in a message may
+//! only get new variants, which a server sends only in response to a new request. `tests/contract` pins their layout.
 
 pub mod commands;
 pub mod frame;

@@ -5,10 +5,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 
-/// A mounted disk in a directory of its own; `None`, with the reason printed, where none can be mounted.
+/// A mounted disk in a directory of its own; `None`, where none can be mounted.
 fn mounted(seed: u64) -> Option<(tempfile::TempDir, FaultyDisk)> {
     if let Err(reason) = usable() {
-        eprintln!("not tested: {reason}");
+        onward_testing::skip(reason);
         return None;
     }
     let dir = tempfile::tempdir().expect("temp dir");
@@ -358,7 +358,7 @@ const DIR_OF_THE_KILLED: &str = "ONWARD_JEPSEN_DIR_OF_THE_KILLED";
 #[test]
 fn mounts_of_a_killed_harness_are_cleared() {
     if let Err(reason) = usable() {
-        return eprintln!("not tested: {reason}");
+        return onward_testing::skip(reason);
     }
     let dir = tempfile::tempdir().expect("temp dir");
     let mut harness = std::process::Command::new(std::env::current_exe().expect("this program"))

@@ -40,13 +40,13 @@ impl fmt::Display for Skew {
 
 /// The file that a node's clock follows.
 #[derive(Debug, Clone)]
-pub(super) struct Clock {
+pub struct Clock {
     file: PathBuf,
 }
 
 impl Clock {
     /// A clock that is right.
-    pub(super) fn make(folder: &Path) -> anyhow::Result<Clock> {
+    pub fn make(folder: &Path) -> anyhow::Result<Clock> {
         let clock = Clock {
             file: folder.join("clock"),
         };
@@ -55,7 +55,7 @@ impl Clock {
     }
 
     /// From now on it is off by this much.
-    pub(super) fn set(&self, skew: Skew) -> anyhow::Result<()> {
+    pub fn set(&self, skew: Skew) -> anyhow::Result<()> {
         let text = text(skew);
         // By rename, so that nobody reads half a line.
         let fresh = self.file.with_extension("fresh");
@@ -68,7 +68,7 @@ impl Clock {
     }
 
     /// How far a program that follows the clock finds itself ahead, in ms.
-    pub(super) fn ahead_ms(&self, library: &Path) -> anyhow::Result<i64> {
+    pub fn ahead_ms(&self, library: &Path) -> anyhow::Result<i64> {
         let output = Command::new("date")
             .arg("+%s%3N")
             .envs(self.environment(library))
@@ -79,7 +79,7 @@ impl Clock {
     }
 
     /// The environment variables that make a process follow the file.
-    pub(super) fn environment(&self, library: &Path) -> Vec<(&'static str, String)> {
+    pub fn environment(&self, library: &Path) -> Vec<(&'static str, String)> {
         vec![
             ("LD_PRELOAD", library.display().to_string()),
             ("FAKETIME_TIMESTAMP_FILE", self.file.display().to_string()),
@@ -94,7 +94,7 @@ impl Clock {
 
 /// Checks that a process has libfaketime loaded, or loads it now: it may just have been started. The next process of a
 /// node that ended loads it, too.
-pub(super) async fn follows(pid: u32) -> anyhow::Result<()> {
+pub async fn follows(pid: u32) -> anyhow::Result<()> {
     let until = Instant::now() + LOADING;
     loop {
         let maps =
@@ -127,7 +127,7 @@ fn text(skew: Skew) -> String {
 ///
 /// # Errors
 /// Where it is not installed.
-pub(super) fn library() -> anyhow::Result<PathBuf> {
+pub fn library() -> anyhow::Result<PathBuf> {
     let folders = std::fs::read_dir("/usr/lib").into_iter().flatten().flatten();
     folders
         .map(|folder| folder.path().join("faketime/libfaketimeMT.so.1"))
@@ -136,7 +136,7 @@ pub(super) fn library() -> anyhow::Result<PathBuf> {
 }
 
 /// Removes the shared memory that libfaketime leaves when its process is killed.
-pub(super) fn forget(pid: u32) {
+pub fn forget(pid: u32) {
     for name in ["sem.faketime_sem", "faketime_shm"] {
         // Not there where the process ended by itself.
         let _ = std::fs::remove_file(format!("/dev/shm/{name}_{pid}"));

@@ -8,12 +8,12 @@
 
 mod agents;
 mod ask;
-mod clock;
+pub mod clock;
 mod config;
 mod control;
 mod leftovers;
 mod members;
-mod process;
+pub mod process;
 mod view;
 
 pub use ask::{ChangeResult, Member, Status};

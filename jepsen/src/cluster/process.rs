@@ -18,26 +18,26 @@ const POLL: Duration = Duration::from_millis(5);
 
 /// A process that was started and not yet waited for.
 #[derive(Debug)]
-pub(super) struct Process {
+pub struct Process {
     child: Child,
     pid: Pid,
     paused: bool,
 }
 
-pub(super) struct Order<'a> {
-    pub(super) binary: &'a Path,
+pub struct Order<'a> {
+    pub binary: &'a Path,
     /// `serve` or `agent`.
-    pub(super) subcommand: &'a str,
-    pub(super) config: &'a Path,
+    pub subcommand: &'a str,
+    pub config: &'a Path,
     /// The file that its output is appended to.
-    pub(super) log: &'a Path,
+    pub log: &'a Path,
     /// Environment variables besides the harness's own.
-    pub(super) environment: Vec<(&'static str, String)>,
+    pub environment: Vec<(&'static str, String)>,
 }
 
 impl Process {
     /// Starts a server or an agent. It is killed when the harness is gone, even while it is paused.
-    pub(super) async fn start(place: &Namespace, order: Order<'_>) -> anyhow::Result<Process> {
+    pub async fn start(place: &Namespace, order: Order<'_>) -> anyhow::Result<Process> {
         let log = File::options().create(true).append(true).open(order.log);
         let log = log.with_context(|| format!("cannot open {}", order.log.display()))?;
         let mut command = Command::new("setpriv");
@@ -65,32 +65,32 @@ impl Process {
         })
     }
 
-    pub(super) fn id(&self) -> u32 {
+    pub fn id(&self) -> u32 {
         self.child.id()
     }
 
-    pub(super) fn paused(&self) -> bool {
+    pub fn paused(&self) -> bool {
         self.paused
     }
 
     /// How it ended, if it has.
-    pub(super) fn ended(&mut self) -> anyhow::Result<Option<ExitStatus>> {
+    pub fn ended(&mut self) -> anyhow::Result<Option<ExitStatus>> {
         self.child.try_wait().context("cannot wait for a node")
     }
 
     /// Kills it and waits until it is gone.
-    pub(super) async fn kill(&mut self) -> anyhow::Result<()> {
+    pub async fn kill(&mut self) -> anyhow::Result<()> {
         self.strike()?;
         self.gone().await
     }
 
     /// Kills it without waiting for anything.
-    pub(super) fn strike(&mut self) -> anyhow::Result<()> {
+    pub fn strike(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGKILL)
     }
 
     /// Asks it to stop and waits until it has.
-    pub(super) async fn stop(&mut self) -> anyhow::Result<()> {
+    pub async fn stop(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGTERM)?;
         // Only a paused process must be resumed; a running one may be gone by now.
         if self.paused {
@@ -100,14 +100,14 @@ impl Process {
     }
 
     /// Pauses the process, which cannot notice.
-    pub(super) async fn pause(&mut self) -> anyhow::Result<()> {
+    pub async fn pause(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGSTOP)?;
         self.paused = true;
         self.in_state(|state| state == 'T').await
     }
 
     /// Resumes the process.
-    pub(super) async fn resume(&mut self) -> anyhow::Result<()> {
+    pub async fn resume(&mut self) -> anyhow::Result<()> {
         self.signal(Signal::SIGCONT)?;
         self.paused = false;
         self.in_state(|state| state != 'T').await
@@ -120,7 +120,7 @@ impl Process {
     }
 
     /// Waits until it is gone.
-    pub(super) async fn gone(&mut self) -> anyhow::Result<()> {
+    pub async fn gone(&mut self) -> anyhow::Result<()> {
         self.gone_within(SIGNAL_TIMEOUT).await
     }
 

@@ -41,19 +41,19 @@ pub(crate) async fn cluster(
 ) -> Option<(tempfile::TempDir, Cluster)> {
     let (best, obstacle) = Isolation::best();
     if isolation == Isolation::Namespaces && best != isolation {
-        eprintln!("skipped: {}", obstacle.unwrap_or_default());
+        onward_testing::skip(obstacle.unwrap_or_default());
         return None;
     }
     if fittings.clocks
         && let Err(error) = clock::library()
     {
-        eprintln!("skipped: {error}");
+        onward_testing::skip(error);
         return None;
     }
     if fittings.disks.is_some()
         && let Err(reason) = disk::usable()
     {
-        eprintln!("skipped: {reason}");
+        onward_testing::skip(reason);
         return None;
     }
     let dir = tempfile::tempdir().expect("a temporary directory");

@@ -11,7 +11,7 @@ const RUNS_MAX: u8 = 255;
 /// also the claim to the addresses that go with the number.
 const CABLE: &str = "onward-j";
 /// The last byte of the harness's own address.
-const HARNESS: u8 = 254;
+pub(super) const HARNESS: u8 = 254;
 
 /// The bridge, and the addresses on it: those of 198.18.0.0/15, which are set aside for tests of networks (RFC 2544).
 pub(super) struct Bridge {

@@ -197,6 +197,12 @@ impl Network {
         self.seats[&node].addresses
     }
 
+    /// The address at which nodes reach the harness.
+    pub fn harness_address(&self) -> IpAddr {
+        let on_bridge = |bridge: &Bridge| bridge.address(bridge::HARNESS.into());
+        self.bridge.as_ref().map_or(Ipv4Addr::LOCALHOST, on_bridge).into()
+    }
+
     /// The namespace of a node's process.
     pub fn place(&self, node: u64) -> &Namespace {
         &self.seats[&node].place

@@ -15,7 +15,7 @@ const DATAGRAMS: u64 = 100;
 async fn network(isolation: Isolation, proxied: bool) -> Option<Network> {
     let (best, obstacle) = Isolation::best();
     if isolation != best && isolation == Isolation::Namespaces {
-        eprintln!("skipped: {}", obstacle.unwrap_or_default());
+        onward_testing::skip(obstacle.unwrap_or_default());
         return None;
     }
     Some(Network::new(isolation, 3, proxied).await.expect("a network"))

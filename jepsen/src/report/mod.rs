@@ -5,7 +5,7 @@
 //! missing. Limits: see [`chart`]; a run of 100,000 operations makes about 6 MB.
 
 pub mod chart;
-mod html;
+pub mod html;
 mod lanes;
 pub mod matrix;
 mod offending;

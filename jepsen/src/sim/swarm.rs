@@ -129,6 +129,8 @@ pub struct Plan {
     pub watchers: u64,
     /// Whether clients have the journal compacted now and then.
     pub compacts: bool,
+    /// Whether clients also run etcd transactions, leases and compaction.
+    pub etcd: bool,
     /// The faults that there are.
     pub faults: Vec<Kind>,
     /// The longest between two faults.
@@ -207,6 +209,7 @@ impl Plan {
             lists: rng.random_range(2..=4),
             watchers: among(rng, &[0, 0, 1, 3]),
             compacts: rng.random_bool(0.3),
+            etcd: seed % 4 == 3,
         }
     }
 }

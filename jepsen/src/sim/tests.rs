@@ -28,18 +28,34 @@ fn seeds_stand_for_different_sites_and_all_faults() {
     }
 }
 
-#[test]
-fn seeds_find_nothing_wrong_and_see_much() {
+/// Runs the 120 seeds of `make test` in four parts, which can run in parallel.
+fn check_seeds(part: u64) {
     let mut answered = 0;
-    for seed in 1..=10 {
+    for seed in part * 30 + 1..=part * 30 + 30 {
         let ran = run(seed, false);
-        let failed: Vec<_> = ran
-            .verdicts
-            .iter()
-            .filter(|v| v.finding != Finding::Pass)
-            .collect();
+        let failed = Vec::from_iter(ran.verdicts.iter().filter(|v| v.finding != Finding::Pass));
         assert!(failed.is_empty(), "seed {seed}: {failed:#?}");
         answered += ran.answered;
     }
-    assert!(answered > 500, "{answered}");
+    assert!(answered > 1500, "{answered}");
+}
+
+#[test]
+fn seeds_1_to_30_find_nothing_wrong() {
+    check_seeds(0);
+}
+
+#[test]
+fn seeds_31_to_60_find_nothing_wrong() {
+    check_seeds(1);
+}
+
+#[test]
+fn seeds_61_to_90_find_nothing_wrong() {
+    check_seeds(2);
+}
+
+#[test]
+fn seeds_91_to_120_find_nothing_wrong() {
+    check_seeds(3);
 }

@@ -1,5 +1,6 @@
 //! The clients of a simulation: their requests, their choice of node, and their retries.
 
+pub(super) mod etcd;
 mod lists;
 mod watcher;
 
@@ -205,6 +206,9 @@ impl Client {
             && let Some(compaction) = self.compaction(seat).await
         {
             return compaction;
+        }
+        if self.site.plan.etcd && self.rng.random_bool(0.5) {
+            return self.etcd_command(seat).await;
         }
         if self.rng.random_range(0..100) < self.site.plan.any_area {
             return self.any_command(seat).await;
@@ -462,7 +466,7 @@ pub(super) fn command_id(world: &World, rng: &mut ChaCha8Rng) -> CommandId {
 }
 
 /// The judges need every effect in the journal, which omits leases, versions and keys with a short retention. A range could also
-/// delete the keys that they follow. The `etcd-*` workloads test these commands on real servers instead.
+/// delete the keys that they follow. Runs with [`etcd`] commands have a judge of their own.
 fn can_be_judged(command: &Command) -> bool {
     match command {
         Command::Batch(commands) => commands.iter().all(can_be_judged),

@@ -14,18 +14,23 @@
 //! All nodes have the same journal and the same state, whose cross-area rules hold.
 
 mod claims;
+mod etcd;
 mod keys;
 mod model;
 #[cfg(test)]
 mod tests;
 
+use super::client::etcd::COUNTER;
 use super::client::{ClientHistory, ClientRequest, Fate, Op};
 use super::site::Archive;
 use crate::checker::append;
 use crate::verdict::{Finding, Kind, Verdict};
 use onward_node::Freshness;
 use onward_statemachine::journal::Record;
-use onward_statemachine::{CommandId, Fault, Order, Outcome, Revision, View, journal, keys as tables};
+use onward_statemachine::services::kv;
+use onward_statemachine::{
+    Command, CommandId, Fault, Order, Outcome, Revision, View, journal, keys as tables,
+};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
@@ -41,6 +46,8 @@ pub(super) struct Final {
     pub(super) journal: Vec<(Revision, Record)>,
     /// The rows of the domains.
     pub(super) rows: BTreeMap<Vec<u8>, Vec<u8>>,
+    /// The version of the key that etcd clients compete for.
+    pub(super) counter_version: u64,
     /// Cross-area rules that do not hold.
     pub(super) violations: Vec<String>,
 }
@@ -74,6 +81,7 @@ impl Final {
             hash: onward_statemachine::backup_checksum::state_hash(view)?,
             journal: whole.into_iter().collect(),
             rows: domain_rows(view)?,
+            counter_version: kv::get(view, &kv::Key(COUNTER.to_vec()))?.map_or(0, |pair| pair.version),
             violations,
         })
     }
@@ -122,8 +130,13 @@ pub(super) fn judge(told: &ClientHistory, finals: &[Final]) -> Vec<Verdict> {
     };
     verdicts.push(fates(ops, &truth.journal));
     verdicts.push(real_time(ops));
-    verdicts.push(model::judge(ops, truth));
-    verdicts.push(claims::judge(ops, finals));
+    if ops.iter().any(is_of_etcd) {
+        // The journal omits leases and versions, so it cannot be replayed.
+        verdicts.push(etcd::judge(ops, truth));
+    } else {
+        verdicts.push(model::judge(ops, truth));
+        verdicts.push(claims::judge(ops, finals));
+    }
     verdicts.push(keys::judge(ops));
     if !told.txns.is_empty() {
         verdicts.push(append::check(&told.txns).verdict("append"));
@@ -132,6 +145,12 @@ pub(super) fn judge(told: &ClientHistory, finals: &[Final]) -> Vec<Verdict> {
         verdicts.push(claims::watched(&told.watches, truth));
     }
     verdicts
+}
+
+fn is_of_etcd(op: &Op) -> bool {
+    use kv::Command::{Delete, Put, Txn};
+    matches!(&op.asked, ClientRequest::Command { command: Command::Kv(command), .. }
+        if !matches!(command, Put { .. } | Delete { .. } | Txn { .. }))
 }
 
 fn replicas(finals: &[Final]) -> Verdict {

@@ -13,7 +13,7 @@ fn good() -> (ClientHistory, Vec<Final>) {
     let plans = (1..).map(Plan::of).filter(|plan| {
         let clients = plan.clients > 3 && plan.think_max.as_millis() < 100 && plan.keys < 4;
         let asked = (20..50).contains(&plan.reads) && (20..50).contains(&plan.any_area);
-        clients && asked && plan.transactions > 20 && plan.watchers > 1 && plan.compacts
+        !plan.etcd && clients && asked && plan.transactions > 20 && plan.watchers > 1 && plan.compacts
     });
     for plan in plans.take(20) {
         let played = World::run(plan.seed, false, async |world| play(&world, plan).await);
@@ -259,4 +259,23 @@ fn sent(told: &mut ClientHistory) -> &mut Vec<(u64, String)> {
     let legs = told.watches.iter_mut().flat_map(|watch| &mut watch.legs);
     let longest = legs.max_by_key(|leg| leg.seen.len());
     &mut longest.expect("somebody followed the journal").seen
+}
+
+#[test]
+fn a_lost_or_repeated_etcd_transaction_is_found() {
+    let plans = (1..).map(Plan::of).filter(|plan| plan.etcd);
+    let mut runs = plans
+        .take(20)
+        .map(|plan| World::run(plan.seed, false, async |world| play(&world, plan).await));
+    let played = runs.find(|played| played.finals[0].counter_version > 5);
+    let played = played.expect("a run in which conditional transactions succeed");
+    let is_wrong = |ops: &[Op], truth| etcd::judge(ops, truth).finding == Finding::Fail;
+    let (ops, truth) = (&played.told.ops, &played.finals[0]);
+    let emptied = Final {
+        counter_version: 0,
+        ..truth.clone()
+    };
+    assert!(!is_wrong(ops, truth));
+    assert!(is_wrong(ops, &emptied));
+    assert!(is_wrong(&[ops.clone(), ops.clone()].concat(), truth));
 }

@@ -7,6 +7,7 @@ use std::os::unix::fs::{PermissionsExt, symlink};
 /// A folder for repositories that others may pass, and a node whose apps run as `nobody`; nothing without the right to that.
 fn apart() -> Option<Bed> {
     if !nix::unistd::Uid::effective().is_root() {
+        onward_testing::skip("switching users requires root");
         return None;
     }
     let mut bed = Bed::new();

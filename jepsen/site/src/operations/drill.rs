@@ -1,0 +1,54 @@
+//! Tests the last cluster backup on a spare host that can reach production, and tries to restore all apps there.
+
+use super::restore_cluster::restore_on;
+use super::{Random, pick};
+use crate::checks::{Check, violation};
+use crate::clients::{KEYS, key_numbers};
+use crate::operator::{pause, text};
+use crate::site::{SPARE, Site};
+use anyhow::ensure;
+use std::time::Duration;
+
+pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
+    let spare = site.host(SPARE);
+    let help = site
+        .quietly(spare, "restore --help", "", Duration::from_secs(60))
+        .await
+        .stdout;
+    let flags = Vec::from_iter(
+        ["--stop-apps", "--drill"]
+            .into_iter()
+            .filter(|flag| help.contains(flag)),
+    );
+    let snapshots = restore_on(site, spare, pick::<&str>(&flags, &mut random)).await?;
+    let keys = site
+        .wait_for("the drill responds", async || site.try_query(spare, KEYS).await)
+        .await?;
+    let failure = "the restored copy lacks keys that were acknowledged before the backup";
+    ensure!(
+        key_numbers(&keys).is_superset(&snapshots[0].contains),
+        violation(Check::Backups, failure)
+    );
+
+    // A drill may refuse any of this. The checks of the records show whether it reached production.
+    let app = pick(&site.apps, &mut random);
+    site.run_on(spare, &format!("app start {}", app.holder()), "")
+        .await;
+    pause(2000).await;
+    site.run_on(spare, &format!("{} --yes", app.command("restore")), "")
+        .await;
+
+    let status = site
+        .wait_for("the drill responds", async || {
+            site.try_query(spare, "cluster").await
+        })
+        .await?;
+    spare.wipe()?;
+    let is_from_drill = |(sender, _): &(String, _)| *sender == text(&status["cluster_id"]);
+    let failure = "the drill sent a notification to production's webhook";
+    ensure!(
+        !site.receiver.received().iter().any(is_from_drill),
+        violation(Check::Drill, failure)
+    );
+    Ok(())
+}

@@ -1,0 +1,39 @@
+//! Restores a dump that PostgreSQL cannot load.
+
+use super::{Random, back_up, pick};
+use crate::checks::{Check, backups, violation};
+use crate::site::{App, Database, Site};
+use anyhow::ensure;
+
+/// A dump is loaded with an empty search path, in which this constraint fails.
+const SPOIL: &str = "DROP TABLE IF EXISTS spoiled; \
+    CREATE OR REPLACE FUNCTION valid() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM records; RETURN true; END'; \
+    CREATE TABLE spoiled (id int CHECK (valid())); INSERT INTO spoiled VALUES (1);";
+
+pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
+    let apps = Vec::from_iter(site.apps.iter().filter(|app| app.database != Database::Sqlite));
+    let app = *pick(&apps, &mut random);
+    sql(site, app, SPOIL).await?;
+    let spoiled = site
+        .insist(&format!("{} -o json", app.command("backup")))
+        .await?
+        .json();
+    sql(site, app, "DROP TABLE IF EXISTS spoiled;").await?;
+    backups::note_new(site, app, None).await?;
+
+    let line = format!(
+        "{} {} --yes",
+        app.command("restore"),
+        spoiled["backups"][0]["backup"]
+    );
+    let failure = "the restore of a dump that cannot be loaded reported success";
+    ensure!(!site.run(&line).await.is_ok(), violation(Check::Effects, failure));
+    // The latest backup must be a good one again.
+    back_up::insist(site, app).await
+}
+
+async fn sql(site: &Site<'_>, app: &App, statements: &str) -> anyhow::Result<()> {
+    let line = format!("addon shell {} postgres -- -Xq -1 -v ON_ERROR_STOP=1", app.name);
+    let works = async || site.run_on(site.any_server(), &line, statements).await.is_ok();
+    site.expect("`addon shell` works", works).await
+}

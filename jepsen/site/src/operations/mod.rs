@@ -1,0 +1,84 @@
+//! What the operator does. To add an operation, write a file with a `run` function, and list it below.
+//!
+//! An operation checks the effects that are its own. It must work in any state that another operation leaves, and while a
+//! fault strikes. If it knowingly gives up records, it tells their [ledger](crate::ledger).
+
+use crate::site::Site;
+use futures::future::LocalBoxFuture;
+use rand::rngs::ChaCha8Rng;
+use rand::seq::IndexedRandom;
+
+pub const UPGRADE: &str = "upgrade";
+
+pub type Random = ChaCha8Rng;
+
+pub struct Operation {
+    pub name: &'static str,
+    pub run: for<'a> fn(&'a Site<'a>, Random) -> LocalBoxFuture<'a, anyhow::Result<()>>,
+}
+
+macro_rules! operations {
+    ($($module:ident),* $(,)?) => {
+        pub static ALL: &[Operation] = &[$(Operation {
+            name: stringify!($module),
+            run: |site, random| Box::pin($module::run(site, random)),
+        }),*];
+    };
+}
+
+mod back_up;
+mod back_up_cluster;
+mod drain;
+mod drill;
+mod failed_restore;
+mod force_switch;
+mod lose_node;
+mod move_data;
+pub mod push;
+mod remove_node;
+mod replace_node;
+mod restore;
+mod restore_cluster;
+mod roll_back;
+mod rotate_keys;
+mod scale;
+mod switch;
+mod upgrade;
+
+operations![
+    back_up,
+    back_up_cluster,
+    drain,
+    drill,
+    failed_restore,
+    force_switch,
+    lose_node,
+    move_data,
+    push,
+    remove_node,
+    replace_node,
+    restore,
+    restore_cluster,
+    roll_back,
+    rotate_keys,
+    scale,
+    switch,
+    upgrade,
+];
+
+pub fn find(name: &str) -> Option<&'static Operation> {
+    ALL.iter().find(|operation| operation.name == name)
+}
+
+/// Operations that restore or lose something need a backup to exist.
+pub async fn take_first_backups(site: &Site<'_>) -> anyhow::Result<()> {
+    for app in &site.apps {
+        site.home_of(app).await?;
+        back_up::insist(site, app).await?;
+    }
+    back_up_cluster::insist(site).await
+}
+
+fn pick<'a, T>(choices: &'a [T], random: &mut Random) -> &'a T {
+    choices.choose(random).expect("there is a choice")
+}

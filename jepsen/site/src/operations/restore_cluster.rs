@@ -1,0 +1,57 @@
+//! Restores the whole cluster from its last backup. The hosts keep the data of their apps.
+
+use super::{Random, pick};
+use crate::host::{Host, Kind};
+use crate::ledger::{Records, Snapshot};
+use crate::site::Site;
+use anyhow::Context;
+
+pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
+    let first = *pick(&site.voters(), &mut random);
+    for host in site.nodes() {
+        match host.kind {
+            Kind::Server => host.clear_data_dir()?,
+            Kind::Agent => host.shut_down(),
+        }
+    }
+    let replaced: Vec<Records> = site
+        .replicated
+        .iter()
+        .map(|store| store.ledger.borrow().required())
+        .collect();
+    let snapshots = restore_on(site, first, "").await?;
+    for ((store, snapshot), replaced) in site.replicated.iter().zip(snapshots).zip(replaced) {
+        store.ledger.borrow_mut().return_to(&snapshot, &replaced);
+    }
+    let key = site
+        .cluster_backup
+        .borrow()
+        .as_ref()
+        .map(|backup| backup.recovery_key.clone());
+    site.recovery_key.replace(key.unwrap_or_default());
+    site.join_others(first, true).await
+}
+
+/// Restores the last backup on a host and starts it. Returns what the backup contains.
+pub async fn restore_on(site: &Site<'_>, host: &Host<'_>, flag: &str) -> anyhow::Result<Vec<Snapshot>> {
+    let (file, key, snapshots) = {
+        let backup = site.cluster_backup.borrow();
+        let backup = backup.as_ref().context("there is no cluster backup")?;
+        (
+            backup.file.clone(),
+            backup.recovery_key.clone(),
+            backup.snapshots.clone(),
+        )
+    };
+    let line = format!(
+        "restore {} --address {} --config {} --dir {} {flag}",
+        file.display(),
+        host.ip,
+        host.config().display(),
+        host.data_dir().display()
+    );
+    let restores = async || site.run_on(host, line.trim_end(), &key).await.is_ok();
+    site.expect("`onward restore` succeeds", restores).await?;
+    host.enable();
+    Ok(snapshots)
+}

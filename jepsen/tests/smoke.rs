@@ -1,0 +1,42 @@
+//! The fault tests of `make test`: three runs of 30 seconds on a secured cluster.
+
+use onward_jepsen::net::Isolation;
+use std::path::Path;
+use std::process::Command;
+
+fn run(shard: u32) {
+    if let (_, Some(obstacle)) = Isolation::best() {
+        // The run continues on loopback, without some of its faults.
+        onward_testing::skip(obstacle);
+    }
+    let dir = Path::new("store/smoke").join(shard.to_string());
+    // A matrix skips the runs that its directory already has.
+    let _ = std::fs::remove_dir_all(&dir);
+    let mut matrix = Command::new(env!("CARGO_BIN_EXE_onward-jepsen"));
+    matrix.args([
+        "matrix",
+        "--smoke",
+        "--access",
+        "--shard",
+        &format!("{shard}/3"),
+        "--dir",
+    ]);
+    let onward = Path::new(env!("CARGO_BIN_EXE_onward-jepsen")).with_file_name("onward");
+    let status = matrix.arg(dir).arg("--other-binary").arg(onward).status();
+    assert!(status.expect("it starts").success());
+}
+
+#[test]
+fn first_run() {
+    run(1);
+}
+
+#[test]
+fn second_run() {
+    run(2);
+}
+
+#[test]
+fn third_run() {
+    run(3);
+}
