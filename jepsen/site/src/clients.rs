@@ -1,12 +1,14 @@
 //! The clients, which write numbered records to every kind of store for the whole run.
 
 use crate::checks::{Check, violation};
+use crate::host::Host;
 use crate::ledger::{Ledger, Records};
-use crate::operator::{items, pause, text};
+use crate::operator::{PATIENCE, items, pause, text};
 use crate::outside::ZONE;
 use crate::site::Site;
 use crate::timeline::Topic;
 use anyhow::{Context, bail, ensure};
+use serde_json::Value;
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
 use std::path::Path;
@@ -16,8 +18,6 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::process::{ChildStdin, ChildStdout, Command};
 use tokio::sync::Mutex;
 
-/// The request that lists the records in the key-value store.
-pub const KEYS: &str = "kv?prefix=records/&limit=10000";
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Store {
@@ -143,10 +143,7 @@ impl Store {
         match &self.kind {
             Kind::App(_) => numbers(self.request(site, reqwest::Method::GET, "records").await?),
             Kind::Zodb(_) => numbers(self.ask_zodb("list").await?),
-            Kind::Keys(_) => {
-                let listed = site.try_query(site.any_server(), KEYS).await;
-                Ok(key_numbers(&listed.context("the keys cannot be listed")?))
-            }
+            Kind::Keys(_) => read_keys(site, site.any_server()).await,
             Kind::Zone => {
                 let zone = site.transfer_zone().await?;
                 let number = |line: &str| line.strip_prefix('r')?.split('.').next()?.parse().ok();
@@ -183,12 +180,12 @@ impl Store {
     }
 }
 
-/// The records in the response to [`KEYS`].
-pub fn key_numbers(listed: &serde_json::Value) -> Records {
-    let number = |item| text(item).strip_prefix("records/")?.parse().ok();
-    items(&listed["items"])
-        .iter()
-        .map(|item| &item["key"])
-        .filter_map(number)
-        .collect()
+/// The records in a server's key-value store.
+pub async fn read_keys(site: &Site<'_>, server: &Host<'_>) -> anyhow::Result<Records> {
+    let listed = site
+        .quietly(server, "kv list records/ -o json", "", PATIENCE)
+        .await;
+    ensure!(listed.is_ok(), "{}", listed.stderr.trim());
+    let number = |item: &Value| text(&item["key"]).strip_prefix("records/")?.parse().ok();
+    Ok(items(&listed.json()["items"]).iter().filter_map(number).collect())
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::path::Path;
 
 /// How much of the timeline is printed after a failure.
-const LAST_ENTRIES: usize = 25;
+const LAST_ENTRIES: usize = 12;
 
 pub fn write(site: &Site<'_>, steps: &[Step], result: &anyhow::Result<()>, dir: &Path) -> anyhow::Result<()> {
     let (verdict, reason) = match result {

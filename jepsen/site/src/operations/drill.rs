@@ -3,7 +3,7 @@
 use super::restore_cluster::restore_on;
 use super::{Random, pick};
 use crate::checks::{Check, violation};
-use crate::clients::{KEYS, key_numbers};
+use crate::clients::read_keys;
 use crate::operator::{pause, text};
 use crate::site::{SPARE, Site};
 use anyhow::ensure;
@@ -22,11 +22,11 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     );
     let snapshots = restore_on(site, spare, pick::<&str>(&flags, &mut random)).await?;
     let keys = site
-        .wait_for("the drill responds", async || site.try_query(spare, KEYS).await)
+        .wait_for("the drill responds", async || read_keys(site, spare).await.ok())
         .await?;
     let failure = "the restored copy lacks keys that were acknowledged before the backup";
     ensure!(
-        key_numbers(&keys).is_superset(&snapshots[0].contains),
+        keys.is_superset(&snapshots[0].contains),
         violation(Check::Backups, failure)
     );
 
