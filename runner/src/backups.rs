@@ -4,7 +4,7 @@ use crate::commands::Commands;
 use crate::data::AppData;
 use crate::environment::Environment;
 use crate::failure::Failure;
-use crate::scratch::Scratch;
+use crate::scratch::{Scratch, TempFile};
 use crate::{AssignedApp, DataTask, Link, Receipt, Report, Settings};
 use onward_node::{CallError, Files, Live};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
@@ -25,7 +25,9 @@ use std::time::Duration;
 
 /// The folder in `$DATA_DIR` that the commands of an app write its backup to, and read it from.
 const DUMP: &str = "backup";
-/// How long such a command may take.
+/// How often a directory is copied if replicas start meanwhile.
+const PACK_ATTEMPTS: usize = 3;
+/// How long a backup or restore command may take.
 const COMMAND_TIME: Duration = Duration::from_secs(12 * 3600);
 /// Runs the command `$1` so that a pipeline fails if any part of it fails; `$2` has more options for the shell. The `/bin/sh` of
 /// Debian 12 and Ubuntu 24.04 has no `pipefail`. Without any shell that has it, only commands without a pipe can be trusted.
@@ -158,11 +160,6 @@ impl Backups {
     ) -> Result<Report, String> {
         self.data.check_is_local()?;
         self.data.verify(app).await?;
-        let mut running: Vec<Handle> = assigned
-            .instances
-            .iter()
-            .filter_map(|(id, row)| Some(Handle::from_stored(id.clone(), row.process.clone()?)))
-            .collect();
         let instance = instance.and_then(|ordinal| assigned.instance(ordinal));
         let command = assigned.declared.backup.run.as_ref().zip(instance);
         if let Some((command, (id, _))) = command {
@@ -183,30 +180,13 @@ impl Backups {
                     "`backup.run` did not write any non-empty files to $DATA_DIR/{DUMP}{output}"
                 ));
             }
-            running.clear();
         }
         let is_dump = command.is_some() || self.data.store.has_dump(app);
-        let name = app.clone();
-        let folder = self.data.store.of(app);
-        let frozen = self.frozen.clone();
-        let drivers = Arc::clone(&self.drivers);
-        let runtime = tokio::runtime::Handle::current();
-        let archive = self.scratch.file();
-        let quota = self
-            .link
-            .backup_quota(app.clone(), self.settings.get().limits.backup_bytes);
-        let quota = quota.await.map_err(|error| error.to_string())?;
-        let archive = blocking(move || {
-            snapshot::pack(
-                &folder,
-                is_dump.then_some(DUMP),
-                &archive.0,
-                &|bytes| quota.check(bytes),
-                || runtime.block_on(frozen.freeze(&name, &drivers, &running)),
-            )?;
-            Ok(archive)
-        });
-        let archive = archive.await?;
+        let archive = if command.is_some() {
+            self.pack(app, true, Vec::new()).await?
+        } else {
+            self.pack_while_paused(app, is_dump).await?
+        };
         let (digest, size) = self
             .files
             .add(&archive.0)
@@ -219,6 +199,58 @@ impl Backups {
             size,
             is_dump,
         })
+    }
+
+    /// A replica that starts during the copy is not paused, so the copy begins again.
+    async fn pack_while_paused(&self, app: &Name, is_dump: bool) -> Result<TempFile, String> {
+        let replicas = async || {
+            let assignment = self
+                .link
+                .confirmed_assignment()
+                .await
+                .map_err(|error| error.to_string())?;
+            let instances = assignment.apps.get(app).into_iter().flat_map(|it| &it.instances);
+            let started =
+                instances.filter_map(|(id, row)| Some(Handle::from_stored(id.clone(), row.process.clone()?)));
+            Ok::<_, String>(Vec::from_iter(started))
+        };
+        let mut paused = replicas().await?;
+        for _ in 0..PACK_ATTEMPTS {
+            let packed = self.pack(app, is_dump, paused.clone()).await;
+            let running = replicas().await?;
+            if running.iter().all(|replica| paused.contains(replica)) {
+                return packed;
+            }
+            paused = running;
+        }
+        Err(
+            "new replicas kept starting while the data was copied; retry once the app is running or stopped"
+                .to_owned(),
+        )
+    }
+
+    async fn pack(&self, app: &Name, is_dump: bool, paused: Vec<Handle>) -> Result<TempFile, String> {
+        let name = app.clone();
+        let folder = self.data.store.of(app);
+        let frozen = self.frozen.clone();
+        let drivers = Arc::clone(&self.drivers);
+        let runtime = tokio::runtime::Handle::current();
+        let archive = self.scratch.file();
+        let quota = self
+            .link
+            .backup_quota(app.clone(), self.settings.get().limits.backup_bytes);
+        let quota = quota.await.map_err(|error| error.to_string())?;
+        blocking(move || {
+            snapshot::pack(
+                &folder,
+                is_dump.then_some(DUMP),
+                &archive.0,
+                &|bytes| quota.check(bytes),
+                || runtime.block_on(frozen.freeze(&name, &drivers, &paused)),
+            )?;
+            Ok(archive)
+        })
+        .await
     }
 
     /// Unpacks the backup that was requested at this revision, and reports that.

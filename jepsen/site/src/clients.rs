@@ -152,6 +152,14 @@ impl Store {
         }
     }
 
+    /// Restarts the client, if it is one that keeps a connection.
+    pub async fn restart(&self) -> anyhow::Result<()> {
+        match self.kind {
+            Kind::Zodb(_) => self.ask_zodb("restart").await.map(drop),
+            Kind::App(_) | Kind::Keys(_) | Kind::Zone => Ok(()),
+        }
+    }
+
     /// The version of an app's code that serves requests.
     pub async fn version(&self, site: &Site<'_>) -> Option<String> {
         self.request(site, reqwest::Method::GET, "").await.ok()

@@ -33,7 +33,7 @@ pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
                     site.timeline.note(Topic::Alarm, &message);
                     Instant::now() + REACTION
                 });
-            if Instant::now() >= *due && fix(site, &message).await? {
+            if Instant::now() >= *due && fix(site, &message, started.elapsed()).await? {
                 working_since = Instant::now();
                 *due = working_since + RETRY;
             }
@@ -83,7 +83,7 @@ pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
 }
 
 /// Returns whether the operator did anything.
-async fn fix(site: &Site<'_>, message: &str) -> anyhow::Result<bool> {
+async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result<bool> {
     let suggests = |command: &str| message.contains(&format!("`onward {command}"));
     if suggests("recovery status") {
         return Ok(site.run("recovery cancel --all --yes").await.is_ok());
@@ -103,7 +103,7 @@ async fn fix(site: &Site<'_>, message: &str) -> anyhow::Result<bool> {
         app.is_lost
             .set(!site.run(&format!("app restore {name} --yes")).await.is_ok());
     } else if suggests("app data list") || message.contains("is waiting for node") {
-        return use_latest_copy(site, &name, suggests("app data acknowledge")).await;
+        return use_latest_copy(site, &name, suggests("app data acknowledge"), waited < RETRY).await;
     } else if suggests("app move") {
         let target = site.id_of(site.any_server()).await?;
         site.run(&format!("app move {name} {target}")).await;
@@ -120,15 +120,30 @@ async fn fix(site: &Site<'_>, message: &str) -> anyhow::Result<bool> {
     Ok(true)
 }
 
-async fn use_latest_copy(site: &Site<'_>, app: &str, may_acknowledge: bool) -> anyhow::Result<bool> {
+async fn use_latest_copy(
+    site: &Site<'_>,
+    app: &str,
+    may_acknowledge: bool,
+    is_hasty: bool,
+) -> anyhow::Result<bool> {
     let line = format!("app data list {app}");
-    site.run(&line).await;
     let Some(listed) = site
         .try_query(site.any_server(), &format!("apps/{app}/data/copies"))
         .await
     else {
         return Ok(false);
     };
+    let mut nodes = Vec::new();
+    for host in site.nodes().into_iter().filter(|host| host.is_enabled()) {
+        nodes.extend(site.node_id(host).await?);
+    }
+    // A copy that a node of the site has yet to describe may be the latest.
+    let is_pending =
+        |copy: &Value| copy["written_at"].is_null() && nodes.iter().any(|node| copy["node"] == *node);
+    if is_hasty && items(&listed["copies"]).iter().any(is_pending) {
+        return Ok(false);
+    }
+    site.run(&line).await;
     let written = |copy: &&Value| text(&copy["written_at"]);
     match items(&listed["copies"]).iter().max_by_key(written) {
         Some(latest) if latest["state"] != "current" && latest["written_at"].is_string() => {

@@ -30,6 +30,9 @@ pub async fn run(site: &Site<'_>, _: Random) -> anyhow::Result<()> {
         app.is_lost.set(true);
     }
     activate(site, &new, " --force").await?;
+    for store in &site.replicated {
+        store.restart().await?;
+    }
     alarms::repair(site).await?;
     for host in old {
         host.clear_data_dir()?;
