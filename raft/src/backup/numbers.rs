@@ -26,7 +26,8 @@ impl Settling<'_> {
             let level = recovery::FEATURE_LEVEL;
             first.insert(0, Command::System(system::Command::RaiseFeatureLevel { level }));
         }
-        let serial = self.next_serial(self.disk.read(recovery::builtin_serial)?);
+        let is_first = self.disk.read(recovery::skips)?.is_empty();
+        let serial = self.next_serial(self.disk.read(recovery::builtin_serial)?, is_first);
         first.push(Command::Recovery(recovery::Command::Begin {
             cause,
             shared,
@@ -40,10 +41,12 @@ impl Settling<'_> {
     /// Follows [`Settling::skip_revisions`]. An interrupted activation repeats it.
     pub(super) fn advance_numbers(&mut self) -> Result<(), RestoreError> {
         let commands = self.disk.read(|view| {
-            let continued = recovery::skips(view)?.into_keys().next_back().unwrap_or_default();
+            let skips = recovery::skips(view)?;
+            let is_first = skips.len() <= 1;
+            let continued = skips.into_keys().next_back().unwrap_or_default();
             let mut commands = Vec::from_iter(advances::etcd_revision(view, self.now)?);
             commands.extend(advances::serials(view, continued, |serial| {
-                self.next_serial(serial)
+                self.next_serial(serial, is_first)
             })?);
             Ok(commands)
         })?;
@@ -51,8 +54,8 @@ impl Settling<'_> {
         self.advance_storages()
     }
 
-    fn next_serial(&self, serial: u32) -> u32 {
-        numbers::next_serial(serial, self.copied_at, self.wall_time)
+    fn next_serial(&self, serial: u32, is_first: bool) -> u32 {
+        numbers::next_serial(serial, self.copied_at, self.wall_time, is_first)
     }
 
     fn advance_storages(&mut self) -> Result<(), RestoreError> {

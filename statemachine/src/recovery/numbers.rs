@@ -29,8 +29,11 @@ pub fn skipped_revision(shared: Revision, now: Millis) -> Revision {
 }
 
 /// The serial with which a zone continues at `now`, if it had `serial` at the time `then`.
-pub fn next_serial(serial: u32, then: Millis, now: Millis) -> u32 {
-    let least = u64::from(serial) + SERIAL_MARGIN;
+///
+/// Only the first recovery in a cluster's history adds a margin. If each did, a backup from before two of them could not
+/// catch up.
+pub fn next_serial(serial: u32, then: Millis, now: Millis, is_first: bool) -> u32 {
+    let least = u64::from(serial) + if is_first { SERIAL_MARGIN } else { 1 };
     let to_align = (then.0 / TICK_MS).wrapping_sub(least) % ALIGNMENT;
     ((least + to_align) as u32).wrapping_add(serial_rise(then, now))
 }
@@ -67,21 +70,36 @@ mod tests {
     fn a_serial_rises_for_a_backup_of_any_age_and_with_each_restore() {
         for serial in [0, 1, 2_027_010_101, 1 << 31, u32::MAX] {
             for age in [0, 1000, DAY, 123 * DAY, 125 * DAY, 3000 * DAY] {
-                let restored = |later| next_serial(serial, Millis(NOW - age), Millis(NOW + later));
+                let restored = |later| next_serial(serial, Millis(NOW - age), Millis(NOW + later), true);
                 assert!(is_newer(restored(0), serial));
                 assert!(is_newer(restored(0), serial.wrapping_add(100_000_000)));
                 assert!(is_newer(restored(60_000), restored(0).wrapping_add(50)));
             }
             for then in [0, NOW + DAY] {
-                assert!(is_newer(next_serial(serial, Millis(then), Millis(NOW)), serial));
+                assert!(is_newer(
+                    next_serial(serial, Millis(then), Millis(NOW), true),
+                    serial
+                ));
             }
         }
     }
 
     #[test]
     fn a_serial_rises_if_a_newer_backup_is_restored_after_an_older_one() {
-        let older = next_serial(5, Millis(NOW - DAY), Millis(NOW));
-        let newer = next_serial(9, Millis(NOW - 1000), Millis(NOW + 60_000));
+        let older = next_serial(5, Millis(NOW - DAY), Millis(NOW), true);
+        let newer = next_serial(9, Millis(NOW - 1000), Millis(NOW + 60_000), true);
         assert_eq!(newer.wrapping_sub(older), 6000);
+    }
+
+    #[test]
+    fn a_serial_rises_if_a_backup_from_before_several_recoveries_is_restored() {
+        let minute = |count: u64| Millis(NOW + count * 60_000);
+        let mut serial = 5;
+        for count in 1..10 {
+            let changed = serial + 30;
+            serial = next_serial(changed, minute(count), minute(count), count == 1);
+            assert!(is_newer(serial, changed));
+        }
+        assert!(is_newer(next_serial(5, minute(0), minute(10), true), serial + 30));
     }
 }

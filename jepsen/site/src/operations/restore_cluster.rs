@@ -50,7 +50,14 @@ pub async fn restore_on(site: &Site<'_>, host: &Host<'_>, flag: &str) -> anyhow:
         host.config().display(),
         host.data_dir().display()
     );
-    let restores = async || site.run_on(host, line.trim_end(), &key).await.is_ok();
+    let restores = async || {
+        let is_restored = site.run_on(host, line.trim_end(), &key).await.is_ok();
+        if !is_restored {
+            // After an interrupted restore, the command asks for this. If it fails, the next attempt shows that.
+            let _ = host.clear_data_dir();
+        }
+        is_restored
+    };
     site.expect("`onward restore` succeeds", restores).await?;
     host.enable();
     Ok(snapshots)
