@@ -405,8 +405,10 @@ async fn dispatch(
     }
     match command {
         Command::Online(command) => {
-            let result = run_online(&mut Session::open(global, environment, output)?, *command).await;
+            let mut session = Session::open(global, environment, output)?;
+            let result = run_online(&mut session, *command).await;
             result
+                .map_err(|failure| failure.after(session.client.has_written()))
                 .map_err(|failure| environment.suggest_socket(global, failure))
                 .map_err(|failure| environment.explain_unused_login(global, failure))
         }

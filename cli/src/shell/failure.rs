@@ -48,6 +48,16 @@ impl Failure {
         }
     }
 
+    /// A command that loses the cluster while it waits for its own request must not report that nothing was changed.
+    pub(crate) fn after(self, has_written: bool) -> Self {
+        match self {
+            Failure::Unreachable(message) if has_written => Failure::Unknown(format!(
+                "{message}; the cluster had already accepted a request of this command, so check its result before you retry"
+            )),
+            failure => failure,
+        }
+    }
+
     /// The same failure, with `more` appended to its message.
     pub(crate) fn and(mut self, more: &str) -> Self {
         match &mut self {

@@ -1,6 +1,6 @@
 //! Behaviour common to all commands: exit codes, an unreachable cluster, completions.
 
-use super::server::{Server, absent};
+use super::server::{Answer, Server, absent};
 use super::{Ran, Setting, against, problem};
 use serde_json::json;
 
@@ -78,6 +78,19 @@ fn nobody_there_is_unreachable_and_a_lost_answer_is_unknown() {
         ran.error.contains(ids[0].as_deref().unwrap()),
         "the message names the command id: {ran:?}"
     );
+}
+
+#[test]
+fn losing_the_cluster_after_an_accepted_request_is_an_unknown_outcome() {
+    let server = Server::start(|request| {
+        Some(if request.method == "GET" {
+            problem(503, "no_leader", "no leader is known")
+        } else {
+            Answer::json(200, &json!({"revision": 7}))
+        })
+    });
+    let ran = Setting::of(&server).run(&["--timeout", "300ms", "app", "move", "shop", "2"]);
+    assert_eq!(ran.code, 4, "{ran:?}");
 }
 
 #[test]

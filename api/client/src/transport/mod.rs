@@ -26,7 +26,7 @@ pub use reqwest::Url;
 pub(crate) use send::Call;
 pub use send::innermost;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 pub use stream::Stream;
 pub(crate) use transfer::Broken;
@@ -65,6 +65,7 @@ pub struct Client {
     servers: Arc<[Url]>,
     /// The server that answered last.
     preferred: Arc<AtomicUsize>,
+    has_written: Arc<AtomicBool>,
     ahead: key::Ahead,
     actor: Option<String>,
     /// The `Authorization` header, marked as sensitive so that nothing prints it.
@@ -99,6 +100,7 @@ impl Client {
             trust,
             servers: servers.into(),
             preferred: Arc::default(),
+            has_written: Arc::default(),
             ahead: key::Ahead::default(),
             actor: None,
             token: None,
@@ -108,6 +110,11 @@ impl Client {
             consistency: Consistency::default(),
             at: None,
         })
+    }
+
+    /// Whether a server has accepted a request other than `GET` from this client or one of its clones.
+    pub fn has_written(&self) -> bool {
+        self.has_written.load(Ordering::Relaxed)
     }
 
     /// With this deadline for a request over all its tries.

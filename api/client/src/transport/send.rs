@@ -197,7 +197,13 @@ impl Client {
     ///
     /// The future is boxed because the body of an `async fn` is compiled again in each crate that awaits it.
     pub(super) fn send(&self, call: Call) -> BoxFuture<'_, Result<(usize, Vec<u8>), Error>> {
-        Box::pin(self.send_keyed(call))
+        Box::pin(async move {
+            let is_write = call.method != Method::GET;
+            let response = self.send_keyed(call).await?;
+            self.has_written
+                .fetch_or(is_write, std::sync::atomic::Ordering::Relaxed);
+            Ok(response)
+        })
     }
 
     async fn send_keyed(&self, call: Call) -> Result<(usize, Vec<u8>), Error> {
