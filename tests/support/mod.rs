@@ -489,8 +489,15 @@ pub fn signal(pid: u32, signal: nix::sys::signal::Signal) {
 /// Waits until `condition` holds; panics with `what` when it does not within [`TIMEOUT`].
 pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     let deadline = Instant::now() + TIMEOUT;
-    while !condition() {
+    loop {
+        let started = Instant::now();
+        if condition() {
+            return;
+        }
         assert!(Instant::now() < deadline, "not so in {TIMEOUT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
+        // A condition that runs the CLI would otherwise take half a core from the servers that it waits for.
+        std::thread::sleep(
+            (started.elapsed() * 4).clamp(Duration::from_millis(50), Duration::from_millis(400)),
+        );
     }
 }

@@ -2,11 +2,8 @@ use super::*;
 
 #[test]
 fn a_seed_repeats_byte_for_byte() {
-    let watched = Plan::of(4);
-    assert!(
-        watched.watchers > 0 && watched.compacts && watched.transactions > 0,
-        "{watched:?}"
-    );
+    let has_everything = |plan: &Plan| plan.watchers > 0 && plan.compacts && plan.transactions > 0;
+    let watched = (1..100).map(Plan::of).find(has_everything).expect("such a seed");
     for seed in [watched.seed, 15] {
         let (one, other) = (run(seed, true), run(seed, true));
         for (place, (line, again)) in one.trace.iter().zip(&other.trace).enumerate() {

@@ -14,8 +14,8 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 /// The operator gives an alarm this long to end by itself, and a fix this long to work.
 const REACTION: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_secs(20);
-/// Alarms about past events, which the manual says stay for minutes after the repair.
-const LINGERING: [&str; 1] = ["is serving again after"];
+/// Alarms about past events, which the manual says stay for a while after the repair.
+const LINGERING: [&str; 2] = ["is serving again after", "the cluster time is ahead"];
 
 pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
     let started = Instant::now();
