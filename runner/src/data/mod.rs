@@ -125,7 +125,12 @@ impl AppData {
         let assignment = self.link.assignment();
         let is_home = matches!(assignment.data(app), DataLocation::Here(_));
         let is_empty = || self.store.holds(app).is_ok_and(|holds| !holds);
-        if !self.has_identities(&assignment) || (!is_home && is_empty()) {
+        // An empty directory with a marker may have been given up. Data that the app wrote to it would be set aside later.
+        let is_unmarked = || {
+            let found = self.store.directories(app);
+            found.is_ok_and(|found| in_place(&found).is_none_or(|it| it.marker.is_none()))
+        };
+        if !self.has_identities(&assignment) || (!is_home && is_empty() && is_unmarked()) {
             return Ok(());
         }
         let unchecked = |error| format!("cannot check the app's data directory: {error}");
