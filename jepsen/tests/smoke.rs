@@ -5,14 +5,26 @@ use std::path::Path;
 use std::process::Command;
 
 fn run(shard: u32) {
-    if let (_, Some(obstacle)) = Isolation::best() {
+    let jepsen = env!("CARGO_BIN_EXE_onward-jepsen");
+    let mut matrix = if let (_, Some(obstacle)) = Isolation::best() {
         // The run continues on loopback, without some of its faults.
         onward_testing::skip(obstacle);
-    }
+        Command::new(jepsen)
+    } else {
+        // Chromium, in a concurrent test, aborts its requests whenever this host gets a network interface.
+        let mut unshare = Command::new("unshare");
+        unshare.args([
+            "--net",
+            "sh",
+            "-c",
+            r#"ip link set lo up && exec "$0" "$@""#,
+            jepsen,
+        ]);
+        unshare
+    };
     let dir = Path::new("store/smoke").join(shard.to_string());
     // A matrix skips the runs that its directory already has.
     let _ = std::fs::remove_dir_all(&dir);
-    let mut matrix = Command::new(env!("CARGO_BIN_EXE_onward-jepsen"));
     matrix.args([
         "matrix",
         "--smoke",
@@ -21,7 +33,7 @@ fn run(shard: u32) {
         &format!("{shard}/3"),
         "--dir",
     ]);
-    let onward = Path::new(env!("CARGO_BIN_EXE_onward-jepsen")).with_file_name("onward");
+    let onward = Path::new(jepsen).with_file_name("onward");
     let status = matrix.arg(dir).arg("--other-binary").arg(onward).status();
     assert!(status.expect("it starts").success());
 }

@@ -4,7 +4,7 @@ use crate::host::Host;
 use crate::operator::{Outcome, PATIENCE, execute, items, text};
 use crate::site::{OUTSIDE, SERVERS, Site};
 use anyhow::{Context, ensure};
-use axum::{Json, Router, routing::post};
+use axum::{Json, Router};
 use serde_json::Value;
 use std::fs::{self, File};
 use std::net::{IpAddr, SocketAddr};
@@ -34,7 +34,7 @@ impl Receiver {
             let mut received = received.lock().expect("no thread panics");
             received.extend(sent.map(|it| (text(&body["cluster_id"]), it.clone())));
         };
-        tokio::spawn(axum::serve(listener, Router::new().route("/", post(keep))).into_future());
+        tokio::spawn(axum::serve(listener, Router::new().fallback(keep)).into_future());
         Ok(receiver)
     }
 
