@@ -198,7 +198,8 @@ fn roles_and_tokens_are_shown() {
         "NAME   ROLES   EXPIRES   USED\nci     site    expired   3h\n"
     );
     let (ran, seen) = against(200, json!({"revision": 9}), &["token", "revoke", "ci"]);
-    assert_eq!((ran.code, seen.len()), (2, 0), "nobody confirmed it");
+    let methods = Vec::from_iter(seen.iter().map(|request| request.method.as_str()));
+    assert_eq!((ran.code, methods), (2, vec!["GET"]), "nobody confirmed it");
     let who = json!({"token": token, "rules": ["read kv/*"], "revision": 9});
     let (ran, _) = against(200, who, &["whoami"]);
     for word in ["ci", "site", "never", "read kv/*"] {
