@@ -321,15 +321,16 @@ fn id(data_dir: &Path) -> anyhow::Result<Uuid> {
     let path = data_dir.join(ID_FILE);
     let named = || format!("cannot use {}", path.display());
     match std::fs::read_to_string(&path) {
-        Ok(text) => text.trim().parse().with_context(named),
-        Err(error) if error.kind() == ErrorKind::NotFound => {
+        Ok(text) if !text.is_empty() => text.trim().parse().with_context(named),
+        Err(error) if error.kind() != ErrorKind::NotFound => Err(error).with_context(named),
+        // A full disk or a crash may have left the file empty, before the ID was used.
+        _ => {
             let id = Uuid::new_v4();
             std::fs::create_dir_all(data_dir)
                 .and_then(|()| std::fs::write(&path, id.to_string()))
                 .with_context(named)?;
             Ok(id)
         }
-        Err(error) => Err(error).with_context(named),
     }
 }
 
@@ -364,4 +365,17 @@ fn text(made: &JoinOutput, serves: bool) -> String {
          {config}.\n{changed}\n{start}\n",
         made.cluster
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_that_could_not_be_written_is_replaced_and_then_kept() {
+        let dir = tempfile::tempdir().expect("a directory");
+        std::fs::write(dir.path().join(ID_FILE), "").expect("writable");
+        let first = id(dir.path()).expect("a new ID");
+        assert_eq!(id(dir.path()).expect("the stored ID"), first);
+    }
 }
