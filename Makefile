@@ -40,8 +40,8 @@ site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FIL
 	@scripts/site-test $(if $(REPLAY),--replay $(REPLAY),--seed $(or $(SEED),1) --minutes $(or $(MINUTES),15))
 
 .PHONY: simulation
-simulation: # The tests that need simulated nodes. No binary is built, so that no server gets that feature.
-	@scripts/nextest --features onward-jepsen/simulation --lib --test simulation --test-threads num-cpus \
+simulation: # The tests that need simulated nodes. `onward` is not built, so that no server gets that feature.
+	@scripts/nextest --features onward-jepsen/simulation --bin onward-jepsen --test simulation --test-threads num-cpus \
 		--filterset 'binary(simulation) | test(/^sim::/)'
 
 .PHONY: nightly

@@ -1,4 +1,4 @@
-//! Passes the git commit to `onward --version`.
+//! Passes the git commit to `onward --version`, and makes development builds start faster.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,6 +14,11 @@ fn git(arguments: &[&str]) -> Option<String> {
 }
 
 fn main() {
+    // Relocating an unoptimized binary takes half of the time of a CLI command, and the tests run thousands.
+    let is_set = |name: &str, value: &str| std::env::var(name).is_ok_and(|found| found == value);
+    if is_set("PROFILE", "debug") && is_set("CARGO_CFG_TARGET_OS", "linux") {
+        println!("cargo::rustc-link-arg-bins=-no-pie");
+    }
     let commit = git(&["rev-parse", "--short=8", "HEAD"]);
     println!(
         "cargo::rustc-env=ONWARD_COMMIT={}",

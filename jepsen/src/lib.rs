@@ -17,8 +17,6 @@ pub mod net;
 pub mod print;
 pub mod report;
 pub mod run;
-#[cfg(feature = "simulation")]
-pub mod sim;
 pub mod standby;
 pub mod verdict;
 pub mod workload;

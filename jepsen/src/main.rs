@@ -1,5 +1,9 @@
 //! `onward-jepsen`: runs a workload while injecting faults, and checks the result.
 
+// Part of the binary, because cargo can select its tests without building those of every library in the workspace.
+#[cfg(feature = "simulation")]
+mod sim;
+
 use anyhow::Context;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use onward_jepsen::nemesis::Kind;
@@ -73,7 +77,7 @@ enum Demand {
     #[command(after_help = "Examples:
   onward-jepsen sim --seeds 1000
   onward-jepsen sim --seed 7 --trace sim-7.trace")]
-    Sim(onward_jepsen::sim::Options),
+    Sim(sim::Options),
     /// List the workloads
     Workloads,
     /// List the nemeses (fault types)

@@ -255,3 +255,21 @@ fn a_member_that_missed_a_replacement_votes_with_the_new_member() {
         write(&world, &machines[3], &joined, 2).await;
     });
 }
+
+#[test]
+fn nothing_is_left_of_a_world() {
+    let left = World::run(1, false, async |world| {
+        let machines: Vec<Machine> = (1..=2).map(|id| world.machine(id)).collect();
+        let mut nodes = Vec::new();
+        for (place, machine) in machines.iter().enumerate() {
+            let started = machine.start(config(&machines, place)).await;
+            nodes.push(started.expect("goes on").expect("starts"));
+        }
+        while nodes[0].cluster().status().leader.is_none() {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        machines[1].pause();
+        world.downgrade()
+    });
+    assert!(left.upgrade().is_none());
+}

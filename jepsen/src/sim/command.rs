@@ -1,10 +1,10 @@
 //! `onward-jepsen sim`: seed after seed, and a report of those that fail.
 
 use super::{Ran, run};
-use crate::history;
-use crate::verdict::Finding;
 use anyhow::Context;
 use clap::Args;
+use onward_jepsen::history;
+use onward_jepsen::verdict::Finding;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::Write;

@@ -17,11 +17,11 @@ pub mod swarm;
 #[cfg(test)]
 mod tests;
 
-use crate::history::Record;
-use crate::verdict::{Finding, Kind, Verdict, overall};
 use client::{Client, ClientHistory, Fate, Ledger, Watcher};
 use futures::future::join_all;
 use judge::Final;
+use onward_jepsen::history::Record;
+use onward_jepsen::verdict::{Finding, Kind, Verdict, overall};
 use onward_node::{Freshness, Proposal};
 use onward_raft::sim::World;
 use onward_statemachine::services::kv;

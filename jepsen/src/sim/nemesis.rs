@@ -3,7 +3,7 @@
 use super::client::{Client, Ledger};
 use super::site::{Handles, Seat, Site, until};
 use super::swarm::{Kind, chance};
-use crate::history::Edge;
+use onward_jepsen::history::Edge;
 use onward_node::membership::Change;
 use onward_raft::sim::Link;
 use onward_statemachine::NodeId;

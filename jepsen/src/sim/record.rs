@@ -1,7 +1,7 @@
 //! The history of a simulated run in the words that the harness uses.
 
 use super::client::{ClientRequest, Fate, Op};
-use crate::history::{Complete, Invoke, Outcome, Record};
+use onward_jepsen::history::{Complete, Invoke, Outcome, Record};
 use onward_statemachine::Outcome as Answer;
 use onward_statemachine::services::kv;
 use serde_json::{Value, json};

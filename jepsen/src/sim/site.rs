@@ -1,9 +1,9 @@
 //! The site of a simulation: its machines, and the nodes on them.
 
 use super::swarm::Plan;
-use crate::history::{Edge, Fault, Record};
 use axum::Router;
 use onward_api::Dependencies;
+use onward_jepsen::history::{Edge, Fault, Record};
 use onward_node::{Backups, Cluster, Proposer, Reader};
 use onward_raft::sim::{Link, Machine, World};
 use onward_raft::{Config, InitialMember, Join, Node, StartError};

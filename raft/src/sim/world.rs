@@ -41,6 +41,11 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl World {
+    /// A reference that can be upgraded only while something still holds the world.
+    pub fn downgrade(&self) -> std::sync::Weak<impl Sized + use<>> {
+        Arc::downgrade(&self.0)
+    }
+
     /// Runs `body` in a new world, in simulated time. If `traced`, all notes are kept.
     ///
     /// # Panics
@@ -141,39 +146,5 @@ impl World {
 
     pub(crate) fn network(&self) -> &Network {
         &self.0.network
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::sim::Machine;
-    use crate::{Config, InitialMember};
-    use onward_statemachine::NodeId;
-
-    #[test]
-    fn nothing_is_left_of_a_world() {
-        let left = World::run(1, false, async |world| {
-            let machines: Vec<Machine> = (1..=2).map(|id| world.machine(id)).collect();
-            let member = |machine: &Machine| InitialMember {
-                id: NodeId(machine.id()),
-                peer_address: machine.address(),
-                http_url: String::new(),
-            };
-            let mut nodes = Vec::new();
-            for machine in &machines {
-                let mut config = Config::new("/data", "simulated");
-                config.node_id = Some(NodeId(machine.id()));
-                config.peer_listen = machine.address();
-                config.initial_members = machines.iter().map(member).collect();
-                nodes.push(machine.start(config).await.expect("goes on").expect("starts"));
-            }
-            while nodes[0].cluster().status().leader.is_none() {
-                tokio::time::sleep(Duration::from_millis(10)).await;
-            }
-            machines[1].pause();
-            Arc::downgrade(&world.0)
-        });
-        assert!(left.upgrade().is_none());
     }
 }

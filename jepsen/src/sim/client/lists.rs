@@ -4,8 +4,8 @@
 //! and commits on the condition that no list that it touched was changed since. One that only reads is one read.
 
 use super::*;
-use crate::checker::append::{Mop, Txn};
-use crate::history;
+use onward_jepsen::checker::append::{Mop, Txn};
+use onward_jepsen::history;
 use onward_statemachine::Reply;
 use std::collections::BTreeMap;
 

@@ -6,7 +6,7 @@ mod watcher;
 
 use super::site::{Archive, Seat, Site, lock};
 use super::swarm::chance;
-use crate::checker::{append, watch};
+use onward_jepsen::checker::{append, watch};
 use onward_node::{Freshness, Proposal, ProposeError, ReadError};
 use onward_raft::sim::World;
 use onward_statemachine::services::{catalog, kv};

@@ -4,12 +4,12 @@
 use super::super::site::{Seat, Site, lock};
 use super::super::swarm::chance;
 use super::Ledger;
-use crate::checker::watch::{Leg, Watch};
-use crate::client::Message;
 use axum::Router;
 use axum::body::Body;
 use axum::http::{Request, StatusCode};
 use futures::StreamExt;
+use onward_jepsen::checker::watch::{Leg, Watch};
+use onward_jepsen::client::Message;
 use rand::RngExt;
 use rand::rngs::ChaCha8Rng;
 use rand::seq::IndexedRandom;
@@ -114,7 +114,7 @@ async fn follow(api: Router, leg: &mut Leg) -> anyhow::Result<()> {
     let Ok(response) = api.oneshot(request).await;
     if response.status() == StatusCode::GONE {
         let body = axum::body::to_bytes(response.into_body(), usize::MAX).await?;
-        leg.compact(&serde_json::from_slice(&body)?);
+        note_compaction(leg, &serde_json::from_slice(&body)?);
         return Ok(());
     }
     anyhow::ensure!(response.status().is_success(), "{}", response.status());
@@ -126,7 +126,7 @@ async fn follow(api: Router, leg: &mut Leg) -> anyhow::Result<()> {
             match message.event.as_str() {
                 "revision" => leg.seen.push((message.id.unwrap_or(0), message.data.to_string())),
                 // It learns of the missed revisions when it reconnects.
-                "compacted" if leg.to == leg.after => leg.compact(&message.data),
+                "compacted" if leg.to == leg.after => note_compaction(leg, &message.data),
                 _ => {}
             }
             leg.to = message.id.unwrap_or(leg.to);
@@ -135,11 +135,9 @@ async fn follow(api: Router, leg: &mut Leg) -> anyhow::Result<()> {
     Ok(())
 }
 
-impl Leg {
-    /// The node said in this problem that history does not reach back.
-    fn compact(&mut self, problem: &Value) {
-        let floor = problem["floor"].as_u64().unwrap_or(0);
-        self.compacted = Some(floor);
-        self.to = self.to.max(floor.saturating_sub(1));
-    }
+/// Records a node's response that the history does not reach back far enough.
+fn note_compaction(leg: &mut Leg, problem: &Value) {
+    let floor = problem["floor"].as_u64().unwrap_or(0);
+    leg.compacted = Some(floor);
+    leg.to = leg.to.max(floor.saturating_sub(1));
 }

@@ -6,11 +6,11 @@
 
 use super::super::client::{ClientRequest, Fate, Op};
 use super::Final;
-use crate::checker::log_index::{self, Claim, Demand, Keys, Level, Query, Statement};
-use crate::checker::watch::{self, Watch};
-use crate::final_state::Entry;
-use crate::verdict::Verdict;
 use onward_api::{ConvertFrom, wire};
+use onward_jepsen::checker::log_index::{self, Claim, Demand, Keys, Level, Query, Statement};
+use onward_jepsen::checker::watch::{self, Watch};
+use onward_jepsen::final_state::Entry;
+use onward_jepsen::verdict::Verdict;
 use onward_node::Freshness;
 use onward_statemachine::journal::Record;
 use onward_statemachine::machines::registry;

@@ -2,7 +2,7 @@
 
 use super::super::client::{ClientRequest, Fate, Op};
 use super::{Final, verdict};
-use crate::verdict::Verdict;
+use onward_jepsen::verdict::Verdict;
 use onward_statemachine::services::kv::{self, transaction::Operand};
 use onward_statemachine::{Command, Outcome, Reply};
 use std::collections::BTreeSet;

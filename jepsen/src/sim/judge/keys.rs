@@ -2,9 +2,9 @@
 
 use super::super::client::{ClientRequest, Fate, Op, is_shared};
 use super::strong;
-use crate::checker::wgl;
-use crate::checker::wgl::register::{self, Input, Sighting, Stamped, Versioned};
-use crate::verdict::Verdict;
+use onward_jepsen::checker::wgl;
+use onward_jepsen::checker::wgl::register::{self, Input, Sighting, Stamped, Versioned};
+use onward_jepsen::verdict::Verdict;
 use onward_statemachine::services::kv;
 use onward_statemachine::{Command, Outcome};
 use std::collections::BTreeMap;

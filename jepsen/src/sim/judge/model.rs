@@ -2,7 +2,7 @@
 
 use super::super::client::{ClientRequest, Fate, Op};
 use super::{Final, domain_rows, verdict};
-use crate::verdict::Verdict;
+use onward_jepsen::verdict::Verdict;
 use onward_statemachine::journal::Record;
 use onward_statemachine::services::kv;
 use onward_statemachine::{

@@ -2,8 +2,8 @@
 
 use super::super::{client, play, swarm::Plan};
 use super::*;
-use crate::checker::append::Mop;
-use crate::history;
+use onward_jepsen::checker::append::Mop;
+use onward_jepsen::history;
 use onward_raft::sim::World;
 use onward_statemachine::services::kv;
 use onward_statemachine::{Command, Event, Reply};
