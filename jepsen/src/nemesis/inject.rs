@@ -18,8 +18,6 @@ use tokio::time::Instant;
 const EFFECT_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// How long a node may take to answer before the next one is upgraded.
 const UPGRADE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How much longer a follower is held back where the log that it lacks is not gone yet.
-const HOLD_TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) const POLL: Duration = Duration::from_millis(20);
 /// How exactly a clock must show what it was set to, besides what its speed adds.
 const CLOCK_TOLERANCE_MS: i64 = 2_000;
@@ -326,7 +324,7 @@ impl Runner<'_> {
                 hold,
                 by,
             } => {
-                let gone = log_is_gone(self.cluster, node, applied).await;
+                let gone = log_is_gone(self.cluster, node, applied, self.hold_timeout).await;
                 // Only that is the fault; the rest is a pause like any other.
                 if let Some(first) = gone {
                     let what = format!("node {node} has {applied}, and the log begins at {first}");
@@ -423,8 +421,8 @@ async fn take_back(cluster: &Cluster, ongoing: Ongoing) -> anyhow::Result<()> {
 }
 
 /// Waits until the entries that a node lacks are purged; returns the first index of the leader's log then.
-async fn log_is_gone(cluster: &Cluster, id: u64, applied: u64) -> Option<u64> {
-    let deadline = Instant::now() + HOLD_TIMEOUT;
+async fn log_is_gone(cluster: &Cluster, id: u64, applied: u64, timeout: Duration) -> Option<u64> {
+    let deadline = Instant::now() + timeout;
     loop {
         if let Some(leader) = cluster.leader().await.filter(|leader| *leader != id)
             && let Ok(status) = cluster.status(leader).await

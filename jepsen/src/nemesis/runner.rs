@@ -40,6 +40,8 @@ pub struct Runner<'a> {
     pub(super) leaving: BTreeSet<u64>,
     /// Whether no fault could keep a node from noticing its removal.
     pub(super) undisturbed: bool,
+    /// How much longer a follower is held back if the log that it lacks is not purged yet.
+    pub(super) hold_timeout: Duration,
     /// The nodes hit by each active strike, by the strike's `draw`.
     struck: BTreeMap<u64, Vec<u64>>,
     outcome: Outcome,
@@ -58,6 +60,7 @@ impl<'a> Runner<'a> {
             excused: BTreeSet::new(),
             leaving: BTreeSet::new(),
             undisturbed: false,
+            hold_timeout: Duration::from_secs(15),
             struck: BTreeMap::new(),
             outcome: Outcome::default(),
         }

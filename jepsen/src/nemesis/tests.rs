@@ -111,6 +111,8 @@ async fn write(cluster: &Cluster) {
 async fn carry_out(cluster: &Cluster, dir: &std::path::Path, plan: &Plan) -> Vec<Record> {
     let recorder = Recorder::create(dir).expect("a history");
     let mut runner = Runner::new(cluster, &recorder);
+    // A busy machine takes long to write enough for a snapshot.
+    runner.hold_timeout = Duration::from_secs(120);
     tokio::select! {
         () = runner.run(plan) => {}
         () = write(cluster) => {}
