@@ -84,7 +84,7 @@ impl App {
         self.holder.borrow().clone()
     }
 
-    /// The command that the manual gives for `backup`, `backups` or `restore`.
+    /// The command that the manual gives for a verb such as `backup` or `restore`.
     pub fn command(&self, verb: &str) -> String {
         match self.database {
             Database::Sqlite => format!("app {verb} {}", self.name),

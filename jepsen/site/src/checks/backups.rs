@@ -83,7 +83,10 @@ pub async fn accept_loss_since(site: &Site<'_>, app: &App, number: Option<u64>) 
 pub async fn replace_data(site: &Site<'_>, app: &App, line: &str, contents: &Snapshot) -> Outcome {
     let replaced = app.required();
     let outcome = site.run(line).await;
-    let is_refused = outcome.code == Some(1) && !outcome.stderr.contains("was interrupted");
+    let is_refused = outcome.code == Some(1)
+        && !["was interrupted", "may be incomplete"]
+            .iter()
+            .any(|words| outcome.stderr.contains(words));
     let mut ledger = app.store.ledger.borrow_mut();
     if outcome.is_ok() {
         ledger.return_to(contents, &replaced);

@@ -30,8 +30,10 @@ mod back_up;
 mod back_up_cluster;
 mod drain;
 mod drill;
+mod end_drill;
 mod failed_restore;
 mod force_switch;
+mod import;
 mod lose_node;
 mod move_data;
 pub mod push;
@@ -50,8 +52,10 @@ operations![
     back_up_cluster,
     drain,
     drill,
+    end_drill,
     failed_restore,
     force_switch,
+    import,
     lose_node,
     move_data,
     push,

@@ -2,7 +2,8 @@
 
 use super::{Random, pick};
 use crate::checks::{self, backups};
-use crate::site::Site;
+use crate::ledger::Records;
+use crate::site::{App, Site};
 use rand::RngExt;
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
@@ -11,7 +12,15 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let before = app.required();
     let line = format!("{} {number} --yes", app.command("restore"));
     let outcome = backups::replace_data(site, app, &line, &contents).await;
-    if !site.unless_faultless(&line, outcome)?.is_ok() || site.has_fault.get() || random.random_bool(0.5) {
+    if site.unless_faultless(&line, outcome)?.is_ok() && !random.random_bool(0.5) {
+        undo(site, app, before).await?;
+    }
+    Ok(())
+}
+
+/// Returns to the data that a command has replaced, which had the records `before`.
+pub async fn undo(site: &Site<'_>, app: &App, before: Records) -> anyhow::Result<()> {
+    if site.has_fault.get() {
         return Ok(());
     }
     let previous = app.store.ledger.borrow().snapshot(before);

@@ -8,6 +8,12 @@ use anyhow::Context;
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let first = *pick(&site.voters(), &mut random);
+    replace_cluster(site, first, "").await?;
+    site.join_others(first, true).await
+}
+
+/// Shuts down all nodes, and restores the cluster on one of them.
+pub async fn replace_cluster(site: &Site<'_>, first: &Host<'_>, flag: &str) -> anyhow::Result<()> {
     for host in site.nodes() {
         match host.kind {
             Kind::Server => host.clear_data_dir()?,
@@ -19,7 +25,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         .iter()
         .map(|store| store.ledger.borrow().required())
         .collect();
-    let snapshots = restore_on(site, first, "").await?;
+    let snapshots = restore_on(site, first, flag).await?;
     for ((store, snapshot), replaced) in site.replicated.iter().zip(snapshots).zip(replaced) {
         store.ledger.borrow_mut().return_to(&snapshot, &replaced);
     }
@@ -29,7 +35,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         .as_ref()
         .map(|backup| backup.recovery_key.clone());
     site.recovery_key.replace(key.unwrap_or_default());
-    site.join_others(first, true).await
+    Ok(())
 }
 
 /// Restores the last backup on a host and starts it. Returns what the backup contains.
