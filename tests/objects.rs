@@ -172,3 +172,26 @@ fn a_database_is_moved_while_it_is_written() {
     let dir = cluster.dir.path().to_str().expect("UTF-8");
     run("live.py", &cluster.servers(), &[dir, &cluster.nodes[0].zeo]);
 }
+
+/// A ZEO client refuses a server whose last transaction is older than its cache.
+#[test]
+fn a_client_of_a_restored_cluster_continues_with_an_older_drill_that_has_ended() {
+    let cluster = Cluster::start(1);
+    let cache = cluster.dir.path().to_str().expect("UTF-8");
+    let client = |address: &str, action, value| run("standby.py", "", &[address, cache, action, value]);
+    let listen = |http: &str| {
+        let [address] = crate::support::free_ports();
+        let port = format!("zeo.port={}", address.port());
+        cluster.ok(&["--server", http, "settings", "set", &port]);
+        address.to_string()
+    };
+    client(&cluster.nodes[0].zeo, "write", "saved");
+    let backup = cluster.file("site.backup", "");
+    cluster.ok(&["cluster", "backup", &backup, "--force"]);
+    let (_, drill) = crate::backup::restore(backup.as_ref(), &["--drill"]);
+    let (_, restored) = crate::backup::restore(backup.as_ref(), &[]);
+    client(&listen(&restored.http), "write", "lost");
+
+    cluster.ok(&["--server", &drill.http, "recovery", "end-drill", "--yes"]);
+    client(&listen(&drill.http), "read", "saved");
+}

@@ -125,12 +125,23 @@ fn revisions_continue_above_the_lost_ones_after_a_restore() {
     etcdctl.ok("put a lost");
     let lost = etcdctl.revision();
 
+    let connect = |http: &str| {
+        let [address] = crate::support::free_ports();
+        let port = format!("etcd.port={}", address.port());
+        cluster.ok(&["--server", http, "settings", "set", &port]);
+        Etcdctl::at(&address.to_string())
+    };
+    let (_, drill) = crate::backup::restore(backup.as_ref(), &["--drill"]);
     let (_, restored) = crate::backup::restore(backup.as_ref(), &[]);
-    let [address] = crate::support::free_ports();
-    let port = format!("etcd.port={}", address.port());
-    cluster.ok(&["--server", &restored.http, "settings", "set", &port]);
-    let etcdctl = Etcdctl::at(&address.to_string());
+    let etcdctl = connect(&restored.http);
     assert_eq!(etcdctl.ok("get a"), "a\nsaved\n");
     assert!(etcdctl.revision() > lost);
     etcdctl.fails(&format!("watch a --rev {}", lost + 1), "compacted");
+
+    // The older drill replaces the restored cluster.
+    let served = etcdctl.revision();
+    let etcdctl = connect(&drill.http);
+    assert!(etcdctl.revision() < served);
+    cluster.ok(&["--server", &drill.http, "recovery", "end-drill", "--yes"]);
+    assert!(etcdctl.revision() > served);
 }

@@ -5,7 +5,7 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
-use crate::server::problem::{FIELD_INVALID, Problem, codes};
+use crate::server::problem::{Coded, FIELD_INVALID, Problem, codes};
 use crate::server::request::{Call, Fresh, Json, Params};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::recovery::{PausedWork, Recovery, Selection, Status};
@@ -90,19 +90,15 @@ async fn advance_numbers(app: &App, actor: &Actor) -> Result<(), Problem> {
     }
     let node = app.dependencies.cluster.status().node;
     for (storage, _) in storages {
-        // A storage that is being imported refuses the vote, and has no clients.
-        let voted = propose(advances::empty_transaction(
-            storage,
-            node,
-            "the restore drill ended",
-        ))
-        .await;
-        if let Ok(Reply::Objects(objects::Reply::Voted { transaction, .. })) = voted.map(|done| done.reply) {
-            propose(AnyCommand::Objects(objects::Command::Finish {
-                storage,
-                transaction,
-            }))
-            .await?;
+        let vote = advances::empty_transaction(storage, node, "the restore drill ended");
+        let reply = match propose(vote).await {
+            // Such a storage has no clients yet.
+            Err(problem) if problem.0.code == objects::Refusal::Importing.code().code => continue,
+            voted => voted?.reply,
+        };
+        if let Reply::Objects(objects::Reply::Voted { transaction, .. }) = reply {
+            let finish = objects::Command::Finish { storage, transaction };
+            propose(AnyCommand::Objects(finish)).await?;
         }
     }
     Ok(())

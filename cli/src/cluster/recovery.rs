@@ -2,6 +2,7 @@
 
 use crate::shell::{Cell, Failure, Result, Session, Table, age, commands, examples};
 use clap::Args;
+use onward_api_client::client::Paging;
 use onward_api_client::wire::recovery::{PausedWork, Selection};
 
 commands! {
@@ -83,10 +84,18 @@ async fn end_drill(session: &mut Session<'_>, EndDrill { yes }: EndDrill) -> Res
         )?;
     }
     let done = session.client.recovery_end_drill().await?;
+    let listed = session.client.app_list(Paging::default()).await;
+    let apps = listed.map(|listed| listed.value.items).unwrap_or_default();
+    let stopped = apps.iter().filter(|app| !app.running).map(|app| &*app.name);
+    let stopped = Vec::from_iter(stopped).join(", ");
     session.output.done(&done, |_| {
-        "the drill has ended; start apps with `onward app start NAME`, and check `onward recovery status` for \
-         paused work"
-            .to_owned()
+        let mut text = "the drill has ended; check `onward recovery status` for paused work".to_owned();
+        if !stopped.is_empty() {
+            text += &format!(
+                "\nthese apps are stopped: {stopped}\nstart each with `onward app start NAME`, the service apps of add-ons first; then see `onward status` for apps that lack their data"
+            );
+        }
+        text
     })
 }
 
