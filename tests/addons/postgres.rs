@@ -142,10 +142,13 @@ fn an_import_can_be_undone_after_later_backups() {
     assert_eq!(sql(&cluster, "shop", "TABLE orders"), "1");
     let whole = std::fs::read(&dump).expect("exported");
     std::fs::write(&dump, &whole[..whole.len() / 2]).expect("writable");
-    cluster.refusal(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
     for _ in 0..3 {
         told(&cluster, "addon backup shop postgres");
     }
+    let backups = || json(&cluster, "addon backups shop postgres")["backups"].clone();
+    let before = backups();
+    cluster.refusal(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
+    assert_eq!(backups(), before);
     told(&cluster, "addon restore shop postgres --undo --yes");
     assert_eq!(sql(&cluster, "shop", "TABLE orders"), "2");
 

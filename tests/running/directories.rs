@@ -84,8 +84,36 @@ fn an_app_does_not_start_on_a_missing_or_emptied_directory() {
         (&backups[0]["backup"], &backups[1]["backup"]),
         (&3.into(), &1.into())
     );
-    told(&cluster, "app restore web 1 --yes");
+    assert!(alarms(&cluster).contains("was started without its data"));
+    told(&cluster, "app restore web --yes");
     answers(&cluster, "web/kept", "monday");
+    assert!(!alarms(&cluster).contains("was started without its data"));
+    assert_eq!(json(&cluster, "app backups web")["default_backup"], 1);
+}
+
+#[test]
+fn lost_data_is_restored_from_its_own_backup_and_not_from_a_newer_one() {
+    let cluster = Cluster::start(1);
+    let directory = deploy(&cluster, &[RUN], "monday");
+    told(&cluster, "app backup web");
+    told(&cluster, "app restore web --yes");
+    ask(&cluster, "web/keep/tuesday");
+    told(&cluster, "app backup web");
+    told(&cluster, "app restore web --undo --yes");
+    answers(&cluster, "web/kept", "monday");
+    let default = || json(&cluster, "app backups web")["default_backup"].clone();
+    assert_eq!(default(), 1);
+    ask(&cluster, "web/keep/wednesday");
+    told(&cluster, "app backup web");
+    told(&cluster, "app restore web 1 --yes");
+    assert_eq!(default(), 3);
+
+    stop(&cluster);
+    fs::rename(&directory, cluster.dir.path().join("lost")).expect("movable");
+    fails_to_start(&cluster, "is missing");
+    told(&cluster, "app restore web --yes");
+    answers(&cluster, "web/kept", "monday");
+    assert_eq!(default(), 1);
 }
 
 #[test]

@@ -170,6 +170,7 @@ async fn add(app: App, Path((name, kind)): Path<(String, String)>, call: Call) -
         app: Name(name),
         kind,
     };
+    crate::secrets::routes::wait_for_first_key(&app).await;
     app.propose(call, Command::Addons(addons::Command::Add { id }))
         .await?
         .answer()

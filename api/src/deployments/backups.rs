@@ -1,5 +1,6 @@
 //! `/v1/apps/{app}/backups`: backups of an app's data, their way back, and moves to another node.
 
+use super::data::copies::is_in_service;
 use super::{missing, number};
 use crate::convert::time;
 use crate::files::get::ContentRequest;
@@ -14,7 +15,6 @@ use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, RestoreStep,
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
-use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
@@ -47,7 +47,7 @@ fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Resto
     })
 }
 
-fn described(row: data::Backups, directories: &data::Directories) -> Backups {
+fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::Directories) -> Backups {
     let backup = |it: &data::Backup| Backup {
         backup: it.number,
         size: it.size,
@@ -59,13 +59,13 @@ fn described(row: data::Backups, directories: &data::Directories) -> Backups {
     };
     let operation = directories.operation.as_ref();
     let (can_undo, undo_backup) = match directories.undo {
-        Some(Undo::Directory(id)) => (directories.copy(id).is_some(), None),
+        Some(Undo::Directory(_)) => (directories.undo_copy().is_some(), None),
         Some(Undo::Backup(number)) => (true, Some(number)),
         None => (false, None),
     };
     Backups {
         backups: row.kept.iter().rev().map(backup).collect(),
-        default_backup: directories.default_backup(&row),
+        default_backup: directories.default_backup(home, &row),
         backing_up: row.asked.is_some(),
         restoring: restoring(&row, operation),
         awaits_start: row.restoring.is_none() && matches!(operation, Some(Operation::Trial { .. })),
@@ -124,14 +124,10 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     let name = Name(name);
     let found = app.read(read.fresh, |view| {
         let directories = data::directories(view, &name)?;
-        let mut backups = described(data::backups(view, &name)?, &directories);
-        if let Some(Undo::Directory(id)) = directories.undo
-            && let Some(copy) = directories.copy(id)
-        {
-            // The node may have been lost, or may not have joined since the cluster was restored.
-            let members = app.dependencies.cluster.status().members;
-            backups.can_undo = members.iter().any(|member| member.id == copy.node)
-                || agents::get(view, copy.node)?.is_some_and(|agent| agent.is_ready());
+        let home = data::get(view, &name)?;
+        let mut backups = described(home.as_ref(), data::backups(view, &name)?, &directories);
+        if let Some(copy) = directories.undo_copy() {
+            backups.can_undo = is_in_service(&app, view, copy.node)?;
         }
         Ok(apps::get(view, &name)?.map(|_| backups))
     });

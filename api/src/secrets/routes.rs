@@ -19,7 +19,7 @@ const SECRETS: Cursors = Cursors("secrets");
 /// How often a change is tried that loses to concurrent changes.
 const TRIES_MAX: usize = 20;
 /// How long the first sealing key is waited for, which a cluster that was just formed gets after its first moments.
-const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(3);
+const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_KEY_PAUSE: Duration = Duration::from_millis(100);
 
 endpoints! {
@@ -98,6 +98,15 @@ pub(crate) async fn propose<T: Send>(
     .await
 }
 
+/// Returns once a secured cluster has a sealing key, or should have got one.
+pub(crate) async fn wait_for_first_key(app: &App) {
+    let deadline = Instant::now() + FIRST_KEY_TIMEOUT;
+    let has_key = || app.dependencies.reader.read(secrets::sealing_key).is_some();
+    while app.dependencies.keys.is_some() && !has_key() && Instant::now() < deadline {
+        tokio::time::sleep(FIRST_KEY_PAUSE).await;
+    }
+}
+
 /// As [`propose`], for a batch that also changes other areas.
 pub(crate) async fn propose_any<T: Send>(
     app: &App,
@@ -105,15 +114,9 @@ pub(crate) async fn propose_any<T: Send>(
     make: impl Fn(&Vault, &dyn View) -> Result<(AnyCommand, T), VaultError> + Send + Sync,
 ) -> Result<(Done, T), Problem> {
     let mut tries = 0..TRIES_MAX;
-    let patience = Instant::now() + FIRST_KEY_TIMEOUT;
+    wait_for_first_key(app).await;
     loop {
-        let (command, with) = match with_vault(app, &make).await {
-            Err(problem) if problem.0.code == Refusal::NoKey.code().code && Instant::now() < patience => {
-                tokio::time::sleep(FIRST_KEY_PAUSE).await;
-                continue;
-            }
-            made => made?,
-        };
+        let (command, with) = with_vault(app, &make).await?;
         let again = Call {
             // A refused command id stays refused, so the retry needs a new one.
             command_id: None,

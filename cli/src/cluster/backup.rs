@@ -5,6 +5,7 @@
 
 mod files;
 
+use crate::deployments::backup_files;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api_client::backup::Summary;
@@ -58,6 +59,8 @@ struct Done {
     took_ms: u64,
 }
 
+/// The age of each app's backup costs a request.
+const APPS_NAMED_MAX: usize = 20;
 /// How often the progress is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -143,12 +146,23 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
 async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
     // The backup is complete even if the caller may not list apps.
     let listed = session.client.app_list(Paging::default()).await;
-    let has_old_data = |app: &App| app.data.is_some() && !apps.contains(&app.name);
-    if listed.is_ok_and(|listed| listed.value.items.iter().any(has_old_data)) {
-        session.output.message(
-            "note: this backup has the data of apps and add-ons only as of their own last backups; to include newer data, \
-             run `onward app backup APP` or `onward addon backup APP TYPE` first",
-        );
+    let mut dated = listed.map(|listed| listed.value.items).unwrap_or_default();
+    dated.retain(|app| app.data.is_some() && !apps.contains(&app.name));
+    if !dated.is_empty() {
+        let mut note = "note: this backup has the data of apps and add-ons only as of their own last backups; to include \
+                        newer data, run `onward app backup APP` first"
+            .to_owned();
+        for App { name, .. } in dated.iter().take(APPS_NAMED_MAX) {
+            let Ok(found) = backup_files::find(session, name, None).await else {
+                continue;
+            };
+            let age = age(found.made_at, session.now);
+            note += &format!("\n  {name}: backup {}, taken {age} ago", found.backup);
+        }
+        if dated.len() > APPS_NAMED_MAX {
+            note += &format!("\n  and {} more", dated.len() - APPS_NAMED_MAX);
+        }
+        session.output.message(&note);
     }
     for app in apps {
         session.output.message(&format!(

@@ -166,6 +166,9 @@ pub struct Start {
     /// Start with an empty data directory on any node; use this if the data or its node is permanently lost
     #[arg(long)]
     without_data: bool,
+    /// Skip the confirmation prompt of --without-data
+    #[arg(short, long, requires = "without_data")]
+    yes: bool,
 }
 
 /// Arguments of `app restart`.
@@ -294,9 +297,21 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
 }
 
 async fn start(session: &mut Session<'_>, arguments: Start) -> Result {
-    let Start { app, without_data } = arguments;
+    let Start {
+        app,
+        without_data,
+        yes,
+    } = arguments;
     if without_data {
+        // Scripts for earlier releases pass no `--yes`.
+        let is_confirmed = yes || !session.output.is_interactive();
+        let what = format!("start app {app} with an empty data directory, instead of restoring its data");
+        session.output.confirm(&what, is_confirmed)?;
         session.client.app_data_give_up(&app).await?;
+        session.output.message(&format!(
+            "warning: app {app} starts with no data; any backups (`onward app backups {app}`) and copies (`onward app data \
+             list {app}`) are kept"
+        ));
     }
     let done = session.client.app_start(&app, None).await?;
     session.output.done(&done, |done| {

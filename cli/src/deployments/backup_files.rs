@@ -14,7 +14,7 @@ use std::path::{Component, Path, PathBuf};
 pub struct Download {
     /// The name of the app
     app: String,
-    /// The backup number [default: the latest backup]
+    /// The backup number [default: the one that `app restore` would choose]
     backup: Option<u64>,
     /// The local file to write [default: APP-backup-NUMBER.tar.gz]
     #[arg(long, value_name = "FILE")]
@@ -43,10 +43,14 @@ pub(super) async fn download(session: &mut Session<'_>, arguments: Download) -> 
     get::save(session, &mut download, &path, private_temporary_for).await
 }
 
-/// The app's backup with this number, or its latest backup.
-pub(super) async fn find(session: &Session<'_>, app: &str, number: Option<u64>) -> Result<Backup> {
-    let mut backups = session.client.app_backups(app).await?.value.backups.into_iter();
-    let found = backups.find(|backup| number.map_or(!backup.rejected, |number| backup.backup == number));
+/// The app's backup with this number, or the one that a restore chooses by default.
+pub(crate) async fn find(session: &Session<'_>, app: &str, number: Option<u64>) -> Result<Backup> {
+    let listed = session.client.app_backups(app).await?.value;
+    let chosen = number.or(listed.default_backup);
+    let found = listed
+        .backups
+        .into_iter()
+        .find(|backup| chosen.is_none_or(|number| backup.backup == number));
     found.ok_or_else(|| {
         Failure::Refused(match number {
             Some(number) => format!(

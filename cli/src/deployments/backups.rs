@@ -37,7 +37,7 @@ pub struct Restore {
 /// Which backup to restore, and where.
 #[derive(Debug, Args)]
 pub struct RestoreOptions {
-    /// The backup number [default: the latest backup]
+    /// The backup number [default: the latest backup of data that was not discarded]
     backup: Option<u64>,
     /// The node to restore to [default: the node that holds the data, or any node if that one is lost]
     #[arg(long, value_name = "ID")]
@@ -84,6 +84,7 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
     }
     session.output.show(&found, |found| {
         let mut table = Table::new(&["BACKUP", "CREATED", "SIZE", "METHOD", "NODE", "NOTE"], &[]);
+        let is_default_older = found.value.backups.first().map(|it| it.backup) != found.value.default_backup;
         for backup in &found.value.backups {
             table.push(vec![
                 Cell::from(backup.backup),
@@ -96,10 +97,14 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
                 }),
                 // An upload comes from no node.
                 Cell::maybe((backup.node != 0).then_some(backup.node)),
-                Cell::maybe(if backup.rejected {
-                    Some("upload whose restore failed or was undone")
-                } else if found.value.undo_backup == Some(backup.backup) {
+                Cell::maybe(if found.value.undo_backup == Some(backup.backup) {
                     Some("restored by --undo")
+                } else if found.value.default_backup == Some(backup.backup) && is_default_older {
+                    Some("restored by default")
+                } else if backup.rejected && backup.node == 0 {
+                    Some("upload whose restore failed or was undone")
+                } else if backup.rejected {
+                    Some("discarded by a restore or an undo")
                 } else {
                     backup.protected.then_some("last backup of replaced data")
                 }),
@@ -293,7 +298,7 @@ fn step(backups: &Backups) -> Option<String> {
     };
     Some(match (restoring.backup, restoring.node) {
         _ if restoring.step == Some(RestoreStep::Reverting) => "returning to the previous data".to_owned(),
-        _ if restoring.step == Some(RestoreStep::Switching) => "switching to the new data".to_owned(),
+        _ if restoring.step == Some(RestoreStep::Switching) => "switching data directories".to_owned(),
         (_, Some(node)) if restoring.loaded => format!("starting the app on node {node}"),
         (Some(backup), _) if restoring.step == Some(RestoreStep::Loading) => {
             format!("loading backup {backup}")

@@ -2,7 +2,7 @@
 
 pub(crate) mod addons;
 pub(crate) mod app;
-mod backup_files;
+pub(crate) mod backup_files;
 mod backups;
 mod create;
 mod data;

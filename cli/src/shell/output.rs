@@ -362,6 +362,10 @@ impl Output {
         }
     }
 
+    pub(crate) fn is_interactive(&self) -> bool {
+        self.streams.interactive
+    }
+
     /// Asks before something that cannot be taken back; `yes` answers in advance.
     pub(crate) fn confirm(&mut self, what: &str, yes: bool) -> Result {
         if yes {

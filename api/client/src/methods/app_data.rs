@@ -8,7 +8,7 @@ use crate::endpoints::{
     NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
 };
 use crate::transport::{Answer, Call, Client, Done, Error};
-use crate::wire::app_data::{Backups, Checkpoint, Copies, Import, Move, NodeData, Restore};
+use crate::wire::app_data::{Backups, Checkpoint, CheckpointStep, Copies, Import, Move, NodeData, Restore};
 use crate::wire::members::{AdmittedMember, NewMember};
 use crate::wire::standby::Activate;
 
@@ -42,10 +42,14 @@ impl Client {
         self.call(APP_DATA_UNDO.with(&[&app])?).await
     }
 
-    /// Keeps a backup of data that the caller has overwritten, and lets an undo return to it.
-    pub async fn app_data_checkpoint(&self, app: &str, backup: Option<u64>) -> Done {
-        self.call(APP_DATA_CHECKPOINT.with(&[&app])?.json(&Checkpoint { backup }))
-            .await
+    /// Keeps a backup of data that the caller overwrites, and lets an undo return to it.
+    pub async fn app_data_checkpoint(&self, app: &str, step: CheckpointStep, backup: Option<u64>) -> Done {
+        self.call(
+            APP_DATA_CHECKPOINT
+                .with(&[&app])?
+                .json(&Checkpoint { backup, step }),
+        )
+        .await
     }
 
     /// Ends the alarms about an app's data that need no repair.

@@ -71,7 +71,7 @@ pub struct Backup {
     /// Whether this is the last backup of data that has since been replaced. `backup.keep` does not delete it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub protected: bool,
-    /// Whether this is an uploaded backup whose restore failed or was undone. A restore does not choose it by default.
+    /// Whether a restore never chooses it by default, because a user has discarded its data or its upload did not restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejected: bool,
 }
@@ -186,6 +186,22 @@ pub struct Restore {
 pub struct Checkpoint {
     /// The backup from before. Retention keeps it, and an undo restores it. Without one, there is nothing to undo.
     pub backup: Option<u64>,
+    /// The step to record.
+    pub step: CheckpointStep,
+}
+
+/// A step of a checkpoint. The default is `set`.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[schema(as = AppDataCheckpointStep)]
+pub enum CheckpointStep {
+    /// Before the backup, which then displaces no other.
+    Prepare,
+    /// Before the data is overwritten.
+    #[default]
+    Set,
+    /// If the data is unchanged after all. This takes back a prepared checkpoint, and deletes its backup.
+    Withdraw,
 }
 
 /// Moves an app and its data to another node.

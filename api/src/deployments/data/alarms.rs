@@ -64,7 +64,13 @@ pub(crate) fn critical(
             "the data directory of app `{app}` on node {node} {}",
             problem.explain(app)
         ));
-    } else if row.was_emptied {
+    } else if row.emptied.is_some_and(|it| it.is_requested) {
+        texts.push(format!(
+            "app `{app}` was started without its data, so its new backups lack that data: run `onward app restore {app}`, \
+             which uses the last backup from before and keeps the new files in a copy; to continue with the new data, run \
+             `onward app data acknowledge {app}`"
+        ));
+    } else if row.emptied.is_some() {
         texts.push(format!(
             "the data directory of app `{app}` on node {node} was emptied, and the app has written new files since: run \
              `onward app restore {app}`, which uses the last backup from before and keeps those files in a copy; if the app empties the directory \

@@ -9,14 +9,14 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{Coded, PATH_INVALID, Problem};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use crate::wire::app_data::{Checkpoint, Copies, DataCopy};
+use crate::wire::app_data::{Checkpoint, CheckpointStep, Copies, DataCopy};
 use futures::future::join_all;
-use onward_statemachine::Millis;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, Data, Directories, Directory, DirectoryCommand, Kind, Order, Problem as DataProblem, Usage,
 };
+use onward_statemachine::{Fault, Millis, NodeId, View};
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -138,10 +138,34 @@ async fn find(app: &App, name: &Name, prefix: &str) -> Result<Directory, Problem
         .ok_or_else(|| refusal.code().because(refusal.to_string()))
 }
 
+/// False for a node that was lost, or has not joined since the cluster was restored.
+pub(crate) fn is_in_service(app: &App, view: &dyn View, node: NodeId) -> Result<bool, Fault> {
+    let members = app.dependencies.cluster.status().members;
+    Ok(members.iter().any(|member| member.id == node)
+        || agents::get(view, node)?.is_some_and(|agent| agent.is_ready()))
+}
+
+/// A switch to a copy that no node can provide would stop the app for nothing.
+fn check_in_service(app: &App, name: &Name, copy: &Directory) -> Result<(), Problem> {
+    let node = copy.node;
+    if app
+        .dependencies
+        .reader
+        .read(|view| is_in_service(app, view, node))
+    {
+        return Ok(());
+    }
+    Err(data::Refusal::CopyUnusable { app: name.clone() }.code().because(format!(
+        "that copy of the data of app `{name}` is on node {node}, which is not in service; nothing was changed; bring the \
+         node back, or restore a backup with `onward app restore {name}`"
+    )))
+}
+
 async fn use_copy(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
     let name = Name(name);
-    let id = find(&app, &name, &copy).await?.id();
-    app.propose(call, DirectoryCommand::Use { id }.on(&name))
+    let copy = find(&app, &name, &copy).await?;
+    check_in_service(&app, &name, &copy)?;
+    app.propose(call, DirectoryCommand::Use { id: copy.id() }.on(&name))
         .await?
         .answer()
 }
@@ -168,7 +192,13 @@ async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call
 }
 
 async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
-    app.propose(call, DirectoryCommand::Undo.on(&Name(name)))
+    let name = Name(name);
+    let row = app.read(Fresh::default(), |view| data::directories(view, &name));
+    let row = row.await?.value;
+    if let Some(copy) = row.undo_copy().filter(|_| row.operation.is_none()) {
+        check_in_service(&app, &name, copy)?;
+    }
+    app.propose(call, DirectoryCommand::Undo.on(&name))
         .await?
         .answer()
 }
@@ -177,9 +207,13 @@ async fn checkpoint(
     app: App,
     Path(name): Path<String>,
     call: Call,
-    Json(Checkpoint { backup }): Json<Checkpoint>,
+    Json(Checkpoint { backup, step }): Json<Checkpoint>,
 ) -> Answer {
-    let command = DirectoryCommand::Checkpoint { backup };
+    let command = match step {
+        CheckpointStep::Prepare => DirectoryCommand::PrepareCheckpoint,
+        CheckpointStep::Set => DirectoryCommand::Checkpoint { backup },
+        CheckpointStep::Withdraw => DirectoryCommand::WithdrawCheckpoint,
+    };
     app.propose(call, command.on(&Name(name))).await?.answer()
 }
 

@@ -39,7 +39,7 @@ codes!(data::Refusal {
     CopyNotFound => 404 "app_data_copy_not_found",
     /// The app's current data cannot be deleted.
     CopyInUse => 409 "app_data_copy_in_use",
-    /// The copy is empty, is being deleted, or has only temporary files.
+    /// The copy is empty, is being deleted, has only temporary files, or is on an unavailable node.
     CopyUnusable => 409 "app_data_copy_unusable",
     /// The app has no restore that can be undone.
     NothingToUndo => 409 "app_data_nothing_to_undo",
@@ -132,8 +132,11 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::GenerationResumed { .. } => ("generation_resumed", None),
         DirectoryEvent::BackupDeleted { backup } => ("deleted", Some(backup)),
         DirectoryEvent::Acknowledged { .. } => ("acknowledged", None),
-        DirectoryEvent::Emptied { backup } => ("directory_emptied", backup),
+        DirectoryEvent::Emptied(emptied) => ("directory_emptied", emptied.backup),
         DirectoryEvent::BackupRejected { backup } => ("rejected", Some(backup)),
+        DirectoryEvent::CheckpointPrepared => ("checkpoint_prepared", None),
+        DirectoryEvent::Checkpointed { backup } => ("checkpoint_set", backup),
+        DirectoryEvent::CheckpointWithdrawn => ("checkpoint_withdrawn", None),
         DirectoryEvent::EvacuationRequested => ("move_requested", None),
         DirectoryEvent::AbsenceSet { absence: Some(_) } => ("node_left", None),
         DirectoryEvent::AbsenceSet { absence: None } => ("node_returned", None),

@@ -6,6 +6,7 @@ use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, private_temporary_for, size};
 use clap::Args;
 use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};
+use onward_api_client::wire::app_data::CheckpointStep;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Seek, Write};
@@ -219,7 +220,7 @@ async fn save_present_data(session: &mut Session<'_>, target: &Target, service: 
     if let Some(saved) = saved {
         let Target { app, kind } = target;
         session.output.message(&format!(
-            "saved the present data as backup {saved}; to return to it, run `onward addon restore {app} {kind} {saved}`"
+            "saved the present data as backup {saved}; to return to it after the import, run `onward addon restore {app} {kind} {saved}`"
         ));
     }
     Ok(saved)
@@ -229,7 +230,10 @@ async fn save_present_data(session: &mut Session<'_>, target: &Target, service: 
 /// may complete even if this process is killed.
 async fn checkpoint(session: &mut Session<'_>, service: &str, saved: Option<u64>) {
     // A cluster below feature level 12 refuses this.
-    let recorded = session.client.app_data_checkpoint(service, saved).await;
+    let recorded = session
+        .client
+        .app_data_checkpoint(service, CheckpointStep::Set, saved)
+        .await;
     if let (Err(error), Some(saved)) = (recorded, saved) {
         session.output.message(&format!(
             "warning: later backups may replace backup {saved}: {error}"
@@ -246,12 +250,16 @@ async fn restore(
 ) -> Result<u64> {
     const INCOMPLETE: &str = "the add-on's data may be incomplete";
     let service = target.running_service_app(session).await?;
+    // `checkpoint` warns if the cluster refuses checkpoints.
+    let _ = session
+        .client
+        .app_data_checkpoint(&service, CheckpointStep::Prepare, None)
+        .await;
     let saved = if options.no_backup {
         None
     } else {
         save_present_data(session, target, &service).await?
     };
-    let earlier = session.client.app_backups(&service).await?.value.undo_backup;
     checkpoint(session, &service, saved).await;
     session.output.message(&format!("importing into {target}"));
     let which = WhichInstance::default();
@@ -284,9 +292,18 @@ async fn restore(
             }
         }
     };
-    // A rejected dump must not keep an undo from reverting the import before it.
+    // A rejected dump must leave the backups and the target of an undo as they were.
     if is_unchanged && matches!(status, Ok(1..)) {
-        checkpoint(session, &service, earlier).await;
+        // If this fails, the data is still the same as in the backup that an undo restores.
+        let withdrawn = session
+            .client
+            .app_data_checkpoint(&service, CheckpointStep::Withdraw, None)
+            .await;
+        if let (Ok(_), Some(saved)) = (withdrawn, saved) {
+            session
+                .output
+                .message(&format!("deleted backup {saved}, which is not needed"));
+        }
     }
     let status = status?;
     if status != 0 {

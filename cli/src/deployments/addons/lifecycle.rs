@@ -59,7 +59,7 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let Target { app, kind } = &target;
     let existing = target.find(&session.client).await?;
     if let Some(addon) = &existing {
-        super::refuse_if_stopped(&target, &addon.value)?;
+        super::refuse_if_stuck(&session.client, &target, &addon.value).await?;
     }
     let is_new = existing.is_none();
     let is_new_app = create::find(session, app).await?.is_none();

@@ -60,6 +60,8 @@ pub struct Directory {
     pub store: Uuid,
     pub node: NodeId,
     pub order: Option<Order>,
+    /// For a directory that other data has replaced, the last backup of its data.
+    pub backup: Option<u64>,
 }
 
 /// A recorded decision about a directory. It applies only to the generation that the directory had at the time.
@@ -84,7 +86,7 @@ impl Problem {
         match self {
             Problem::Missing => format!(
                 "is missing or was replaced: check that its disk is mounted; otherwise see `onward app data list \
-                 {app}`, or run `onward app restore {app}` or `onward app start {app} --without-data`"
+                 {app}`, run `onward app restore {app}`, or stop the app and run `onward app start {app} --without-data`"
             ),
             Problem::Empty => format!(
                 "is unexpectedly empty: run `onward app restore {app}`; if the app empties the directory itself, run \
@@ -115,6 +117,15 @@ pub struct Failover {
     pub backup: u64,
     pub lost_from: Millis,
     pub lost_until: Millis,
+}
+
+/// An app has continued with an empty directory, so its later backups lack the earlier data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Emptied {
+    /// The last backup from before.
+    pub backup: Option<u64>,
+    /// Whether a user started the app without its data.
+    pub is_requested: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -187,6 +198,16 @@ pub enum Undo {
     Backup(u64),
 }
 
+/// The fields of [`Directories`] that a checkpoint changes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BeforeCheckpoint {
+    pub undo: Option<Undo>,
+    pub last_backup: Option<u64>,
+    pub origin: Option<u64>,
+    /// Whether the next backup is the checkpoint's, which must not displace any other.
+    pub awaits_backup: bool,
+}
+
 /// The directories of one app. The row outlives the app, as they do.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Directories {
@@ -196,22 +217,22 @@ pub struct Directories {
     pub is_installing: bool,
     /// Whether a user has confirmed that the app empties its own directory.
     pub may_be_empty: bool,
-    /// Whether the directory was found empty, even if the app has written to it since, until a user acknowledges that.
-    pub was_emptied: bool,
-    /// While `was_emptied` is set, the last backup from before.
-    pub backup_before_emptied: Option<u64>,
+    /// Set even if the app has written new data since, until a user restores a backup or acknowledges the loss.
+    pub emptied: Option<Emptied>,
     pub last_generation: u64,
     /// Including the current directory.
     pub copies: Vec<Directory>,
     pub operation: Option<Operation>,
     pub undo: Option<Undo>,
+    /// Set for as long as the last checkpoint can be withdrawn.
+    pub before_checkpoint: Option<BeforeCheckpoint>,
     /// The latest backup of the current generation.
     pub last_backup: Option<u64>,
     /// The backup from which the current generation was restored.
     pub origin: Option<u64>,
     /// The last backup of each earlier generation. Only a user deletes these.
     pub final_backups: BTreeSet<u64>,
-    /// The uploaded backups whose restore failed or was undone. They are never the default.
+    /// The backups of data that a user has turned away from. They are never the default.
     pub rejected_backups: BTreeSet<u64>,
     /// The last failover, until a user acknowledges it.
     pub failover: Option<Failover>,
@@ -239,8 +260,20 @@ impl Directories {
         self.copies.iter().find(|copy| copy.id() == id)
     }
 
+    /// The copy to which an undo returns.
+    pub fn undo_copy(&self) -> Option<&Directory> {
+        match self.undo? {
+            Undo::Directory(id) => self.copy(id),
+            Undo::Backup(_) => None,
+        }
+    }
+
     pub fn is_current(&self, id: Uuid) -> bool {
         self.current.is_some_and(|current| current.id == id)
+    }
+
+    pub(super) fn was_found_empty(&self) -> bool {
+        self.emptied.is_some_and(|emptied| !emptied.is_requested)
     }
 
     pub fn next_generation(&self) -> u64 {
@@ -275,13 +308,19 @@ impl Directories {
         }
     }
 
-    /// The backup that a restore chooses by default.
-    pub fn default_backup(&self, backups: &Backups) -> Option<u64> {
-        let numbers = || backups.kept.iter().map(|it| it.number);
-        numbers()
-            .find(|it| self.was_emptied && Some(*it) == self.backup_before_emptied)
-            .or_else(|| numbers().rfind(|it| !self.rejected_backups.contains(it)))
-            .or_else(|| numbers().next_back())
+    /// The backup that a restore chooses by default. The newest one may be of data that was replaced, and must not stand in
+    /// for data that is lost.
+    pub fn default_backup(&self, data: Option<&Data>, backups: &Backups) -> Option<u64> {
+        let is_lost = data.is_none_or(|data| data.waiting_since.is_some())
+            || self.absence.is_some()
+            || self.problem().is_some();
+        let before_emptied = self.emptied.and_then(|emptied| backups.get(emptied.backup?));
+        let is_accepted = |backup: &&Backup| !self.rejected_backups.contains(&backup.number);
+        before_emptied
+            .or_else(|| self.failover_backup(backups).filter(|_| is_lost))
+            .or_else(|| backups.kept.iter().rfind(is_accepted))
+            .or(backups.kept.last())
+            .map(|backup| backup.number)
     }
 
     /// The backup from which a failover starts: the latest, or the one from which the current data was restored.

@@ -76,10 +76,14 @@ pub enum DirectoryCommand {
     },
     /// Cancel all that was in progress when the cluster's backup was taken.
     Interrupt,
-    /// Keep a backup of data that a client has overwritten, and let an undo return to it and no further.
+    /// Keep a backup of data that a client overwrites, and let an undo return to it and no further.
     Checkpoint {
         backup: Option<u64>,
     },
+    /// Let the next backup displace no other, and the next checkpoint be withdrawn.
+    PrepareCheckpoint,
+    /// Take back the last checkpoint and delete its backup, because the client has changed nothing.
+    WithdrawCheckpoint,
 }
 
 impl DirectoryCommand {
@@ -96,7 +100,14 @@ impl DirectoryCommand {
         use DirectoryCommand::*;
         matches!(
             self,
-            Use { .. } | Undo | Delete { .. } | DeleteBackup { .. } | Acknowledge | Checkpoint { .. }
+            Use { .. }
+                | Undo
+                | Delete { .. }
+                | DeleteBackup { .. }
+                | Acknowledge
+                | Checkpoint { .. }
+                | PrepareCheckpoint
+                | WithdrawCheckpoint
         )
     }
 }
@@ -110,6 +121,15 @@ impl Draft<'_> {
             DirectoryCommand::DeleteBackup { backup } => self.delete_backup(backup),
             DirectoryCommand::Acknowledge => self.acknowledge(),
             DirectoryCommand::Checkpoint { backup } => self.checkpoint(backup),
+            DirectoryCommand::PrepareCheckpoint => {
+                self.make_way()?;
+                self.record(DirectoryEvent::CheckpointPrepared);
+                Ok(())
+            }
+            DirectoryCommand::WithdrawCheckpoint => {
+                self.withdraw_checkpoint();
+                Ok(())
+            }
             DirectoryCommand::Evacuate => {
                 if self.data.is_some() && !self.row.is_leaving {
                     self.record(DirectoryEvent::EvacuationRequested);
@@ -191,13 +211,16 @@ impl Draft<'_> {
                 .iter()
                 .all(|it| it.is_empty || it.kind != Kind::InPlace);
         let is_emptied = exists
-            && !(self.row.may_be_empty || self.row.was_emptied || self.row.is_installing)
+            && !(self.row.may_be_empty || self.row.was_found_empty() || self.row.is_installing)
             && self.row.problem().is_none()
             && in_place.is_some_and(|it| it.is_empty && Some(it.identity) == self.row.current)
             && !super::is_external(self.view, &self.app)?;
         if is_emptied {
             let backup = self.row.latest_own_backup(&self.backups).map(|it| it.number);
-            self.record(DirectoryEvent::Emptied { backup });
+            self.record(DirectoryEvent::Emptied(Emptied {
+                backup: backup.or_else(|| self.row.emptied?.backup),
+                is_requested: false,
+            }));
         }
         if !is_unchanged || is_installed {
             self.record(DirectoryEvent::Reported {
@@ -270,12 +293,14 @@ impl Draft<'_> {
             self.record(DirectoryEvent::Ordered { id, order });
         }
         // A database server never empties its own directory.
-        let is_emptied = (self.row.was_emptied || self.row.problem() == Some(Problem::Empty))
+        let was_emptied = self.row.was_found_empty();
+        let is_emptied = (was_emptied || self.row.problem() == Some(Problem::Empty))
             && crate::deployments::addons::served_by(self.view, &self.app)?.is_none();
-        if is_emptied && !self.row.was_emptied {
+        if is_emptied && !was_emptied {
             self.end_generation();
         }
-        let has_alarm = self.row.was_emptied || self.row.failover.is_some() || self.backups.failure.is_some();
+        let has_alarm =
+            self.row.emptied.is_some() || self.row.failover.is_some() || self.backups.failure.is_some();
         if is_emptied || has_alarm {
             let may_be_empty = is_emptied || self.row.may_be_empty;
             self.record(DirectoryEvent::Acknowledged { may_be_empty });
@@ -323,6 +348,13 @@ impl Draft<'_> {
         });
         let undo = self.row.current.map(|former| Undo::Directory(former.id));
         self.record(DirectoryEvent::Committed { undo, failover: None });
+        let backup = (self.row.emptied.and_then(|it| it.backup))
+            .or_else(|| self.row.failover_backup(&self.backups).map(|it| it.number));
+        let is_external = super::is_external(self.view, &self.app)?;
+        self.record(DirectoryEvent::Emptied(Emptied {
+            backup: backup.filter(|_| !is_external),
+            is_requested: true,
+        }));
         Ok(())
     }
 

@@ -70,13 +70,19 @@ pub enum DirectoryEvent {
     },
     /// The state was restored from a backup, so none of its orders may still be carried out.
     Interrupted,
-    /// The current directory has become empty. Retention keeps `backup`, which has its data.
-    Emptied {
-        backup: Option<u64>,
-    },
+    /// The app continues with an empty directory. Retention keeps the backup that has its data.
+    Emptied(Emptied),
     BackupRejected {
         backup: u64,
     },
+    /// A client is about to take a backup for a checkpoint.
+    CheckpointPrepared,
+    /// A client is about to overwrite the data, of which it has taken this backup.
+    Checkpointed {
+        backup: Option<u64>,
+    },
+    /// The client has left the data unchanged.
+    CheckpointWithdrawn,
 }
 
 pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> Result<(), Fault> {
@@ -115,14 +121,23 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             if restored.is_some_and(|backup| row.undo != Some(Undo::Backup(backup))) {
                 row.undo = None;
             }
+            row.before_checkpoint = None;
             row.operation = Some(Operation::clone(operation));
+            if let Some(previous) = row.previous().cloned() {
+                let id = previous.identity.map(|identity| identity.id);
+                set_backup(&mut row, id, previous.last_backup.or(previous.origin));
+            }
             row.is_leaving = false;
         }
         DirectoryEvent::Abandoned => row.operation = None,
         &DirectoryEvent::Committed { undo, failover } => {
-            row.operation = None;
+            let is_replaced = matches!(
+                row.operation.take(),
+                Some(Operation::Trial { purpose, .. } | Operation::Unpack { purpose }) if purpose != Purpose::Move
+            );
             row.undo = undo;
-            row.was_emptied &= undo.is_none();
+            row.before_checkpoint = None;
+            row.emptied.take_if(|_| is_replaced);
             clear_failure(txn, app)?;
             row.failover = match (row.failover, failover) {
                 // The alarm must cover both periods.
@@ -135,7 +150,10 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
         }
         &DirectoryEvent::Ordered { id, order } => set_order(&mut row, id, Some(order)),
         DirectoryEvent::Forgotten { id } => row.copies.retain(|copy| copy.id() != *id),
-        DirectoryEvent::BackedUp { backup } => row.last_backup = Some(*backup),
+        DirectoryEvent::BackedUp { backup } => {
+            row.last_backup = Some(*backup);
+            stop_awaiting_backup(&mut row);
+        }
         DirectoryEvent::GenerationEnded => {
             row.final_backups.extend(row.last_backup.take());
             row.origin = None;
@@ -144,15 +162,45 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             row.origin = Some(*backup);
             row.rejected_backups.remove(backup);
         }
-        &DirectoryEvent::Emptied { backup } => {
-            row.was_emptied = true;
-            row.backup_before_emptied = backup;
-            row.last_backup = backup;
-            row.final_backups.extend(backup);
+        &DirectoryEvent::Emptied(emptied) => {
+            row.emptied = Some(emptied).filter(|it| !it.is_requested || it.backup.is_some());
+            row.final_backups.extend(emptied.backup);
+            if emptied.is_requested {
+                let former = row.undo_copy().map(Directory::id);
+                set_backup(&mut row, former, emptied.backup);
+            } else {
+                row.last_backup = emptied.backup;
+            }
+        }
+        DirectoryEvent::CheckpointPrepared => {
+            row.before_checkpoint = Some(BeforeCheckpoint {
+                undo: row.undo,
+                last_backup: row.last_backup,
+                origin: row.origin,
+                awaits_backup: true,
+            });
+        }
+        &DirectoryEvent::Checkpointed { backup } => {
+            stop_awaiting_backup(&mut row);
+            row.undo = backup.map(Undo::Backup);
+            if let Some(backup) = backup {
+                row.final_backups.insert(backup);
+                row.last_backup = None;
+                // Until the next backup, a failover has no other.
+                row.origin = Some(backup);
+            }
+            clear_failure(txn, app)?;
+        }
+        DirectoryEvent::CheckpointWithdrawn => {
+            if let Some(before) = row.before_checkpoint.take() {
+                row.undo = before.undo;
+                row.origin = before.origin;
+                row.last_backup = row.last_backup.or(before.last_backup);
+            }
         }
         DirectoryEvent::BackupRejected { backup } => row.rejected_backups.extend([*backup]),
         &DirectoryEvent::GenerationResumed { last_backup, origin } => {
-            if !row.was_emptied {
+            if row.emptied.is_none() {
                 row.final_backups.retain(|backup| Some(*backup) != last_backup);
             }
             row.last_backup = last_backup;
@@ -171,7 +219,7 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
         DirectoryEvent::Acknowledged { may_be_empty } => {
             row.failover = None;
             row.may_be_empty = *may_be_empty;
-            row.was_emptied = false;
+            row.emptied = None;
             clear_failure(txn, app)?;
         }
         DirectoryEvent::EvacuationRequested => row.is_leaving = true,
@@ -208,6 +256,18 @@ fn set_order(row: &mut Directories, id: Uuid, order: Option<Order>) {
     }
 }
 
+fn stop_awaiting_backup(row: &mut Directories) {
+    if let Some(before) = &mut row.before_checkpoint {
+        before.awaits_backup = false;
+    }
+}
+
+fn set_backup(row: &mut Directories, id: Option<Uuid>, backup: Option<u64>) {
+    for copy in row.copies.iter_mut().filter(|copy| Some(copy.id()) == id) {
+        copy.backup = backup;
+    }
+}
+
 fn replace_copies(row: &mut Directories, store: Uuid, node: NodeId, reported: &[Observation]) {
     let is_own = |copy: &mut Directory| copy.store == store || copy.node == node;
     let known = Vec::from_iter(row.copies.extract_if(.., is_own));
@@ -219,6 +279,7 @@ fn replace_copies(row: &mut Directories, store: Uuid, node: NodeId, reported: &[
             store,
             node,
             order: same.and_then(|copy| copy.order),
+            backup: same.and_then(|copy| copy.backup),
         });
         row.last_generation = row.last_generation.max(identity.generation);
         if row.current == Some(identity) && observed.kind == Kind::InPlace {

@@ -53,7 +53,7 @@ impl Draft<'_> {
     }
 
     pub(super) fn begin_restore(&mut self, backup: Option<u64>, node: Option<NodeId>) -> Verdict {
-        let backup = backup.or_else(|| self.row.default_backup(&self.backups));
+        let backup = backup.or_else(|| self.default_backup());
         let command = &BackupCommand::Restore { backup, node };
         let restoring = self.backups.restoring.as_ref();
         // The scheduler repeats a request to add the node that it has chosen.
@@ -62,6 +62,7 @@ impl Draft<'_> {
         }
         self.make_way()?;
         self.decide_as_before(command)?;
+        self.reject_backups_after(self.default_backup());
         let chosen = backup.map_or(self.backups.kept.last(), |number| self.backups.get(number));
         let is_dump = chosen.is_some_and(|backup| backup.is_dump);
         let purpose = Purpose::Restore { is_dump };
@@ -111,6 +112,7 @@ impl Draft<'_> {
             backup: Some(backup.number),
             node: Some(node),
         })?;
+        self.reject_backups_after(Some(backup.number));
         let failover = Failover {
             node: data.node,
             backup: backup.number,
@@ -123,22 +125,38 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// A client has overwritten the data in place, as an import does.
+    /// A client overwrites the data in place, as an import does.
     pub(super) fn checkpoint(&mut self, backup: Option<u64>) -> Verdict {
         self.make_way()?;
-        // An earlier checkpoint becomes the target of an undo again if the import after it was rejected.
-        if let Some(backup) = backup.filter(|backup| !self.row.final_backups.contains(backup)) {
-            if self.backups.get(backup).is_none() {
-                return self.refuse(|app| Refusal::BackupNotFound { app });
-            }
-            self.record(DirectoryEvent::BackedUp { backup });
-            self.record(DirectoryEvent::GenerationEnded);
-            // Until the next backup, a failover has no other.
-            self.record(DirectoryEvent::RestoredFrom { backup });
+        if backup.is_some_and(|number| self.backups.get(number).is_none()) {
+            return self.refuse(|app| Refusal::BackupNotFound { app });
         }
-        let undo = backup.map(Undo::Backup);
-        self.record(DirectoryEvent::Committed { undo, failover: None });
+        self.record(DirectoryEvent::Checkpointed { backup });
         Ok(())
+    }
+
+    pub(super) fn withdraw_checkpoint(&mut self) {
+        let Some(before) = self.row.before_checkpoint else {
+            return;
+        };
+        if let Some(Undo::Backup(backup)) = self.row.undo.filter(|_| self.row.undo != before.undo) {
+            self.record(DirectoryEvent::BackupDeleted { backup });
+        }
+        self.record(DirectoryEvent::CheckpointWithdrawn);
+    }
+
+    /// The backups after `last` are of other data. Once the app has its own data again, they must still not be the default.
+    pub(super) fn reject_backups_after(&mut self, last: Option<u64>) {
+        let numbers = self.backups.kept.iter().map(|it| it.number);
+        let later = numbers
+            .filter(|it| last.is_some_and(|last| *it > last) && !self.row.rejected_backups.contains(it));
+        for backup in Vec::from_iter(later) {
+            self.record(DirectoryEvent::BackupRejected { backup });
+        }
+    }
+
+    fn default_backup(&self) -> Option<u64> {
+        self.row.default_backup(self.data.as_ref(), &self.backups)
     }
 
     fn latest_own_backup(&self) -> Option<&Backup> {
@@ -217,6 +235,9 @@ impl Draft<'_> {
         if let Some(backup) = if is_import { protected } else { Some(number) } {
             self.record(DirectoryEvent::BackedUp { backup });
         }
+        if self.row.before_checkpoint.is_some_and(|it| it.awaits_backup) {
+            return Ok(());
+        }
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
         let expired = older
             .filter(|number| !self.row.final_backups.contains(number))
@@ -242,13 +263,15 @@ impl Draft<'_> {
         for backup in Vec::from_iter(self.backups.kept.iter().map(|backup| backup.number)) {
             self.record(DirectoryEvent::BackupDeleted { backup });
         }
-        if self.row.failover.is_some() {
+        if self.row.failover.is_some() || self.row.emptied.is_some() {
             self.record(DirectoryEvent::Acknowledged { may_be_empty: false });
         }
     }
 
     pub(super) fn begin_load(&mut self, backup: Option<u64>) -> Verdict {
         self.make_way()?;
+        let is_dump = |number: &u64| self.backups.get(*number).is_some_and(|it| it.is_dump);
+        let backup = backup.or_else(|| self.default_backup().filter(is_dump));
         let mut dumps = self.backups.kept.iter().filter(|it| it.is_dump);
         let Some(found) = dumps.rfind(|it| backup.is_none_or(|number| it.number == number)) else {
             return self.refuse(|app| Refusal::BackupNotFound { app });
@@ -305,18 +328,20 @@ impl Draft<'_> {
     }
 
     pub(super) fn finish_load(&mut self, expected: u64, failure: Option<&str>) {
-        if !matches!(self.row.operation, Some(Operation::Load { saved, .. }) if saved == Some(expected)) {
-            return;
+        let backup = match self.row.operation {
+            Some(Operation::Load { backup, saved, .. }) if saved == Some(expected) => backup,
+            _ => return,
+        };
+        if let Some(reason) = failure {
+            self.record_failure(reason);
+            return self.record(DirectoryEvent::Abandoned);
         }
-        match failure {
-            Some(reason) => {
-                self.record_failure(reason);
-                self.record(DirectoryEvent::Abandoned);
-            }
-            None => self.record(DirectoryEvent::Committed {
-                undo: Some(Undo::Backup(expected)),
-                failover: None,
-            }),
-        }
+        self.record(DirectoryEvent::RestoredFrom { backup });
+        // Otherwise the same restore, run again, would bring back what it has replaced.
+        self.record(DirectoryEvent::BackupRejected { backup: expected });
+        self.record(DirectoryEvent::Committed {
+            undo: Some(Undo::Backup(expected)),
+            failover: None,
+        });
     }
 }

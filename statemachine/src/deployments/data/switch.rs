@@ -77,10 +77,14 @@ impl Draft<'_> {
                 self.reject_upload(self.row.origin);
                 self.use_copy(id)
             }
-            (None, Some(Undo::Backup(backup))) if is_external(self.view, &self.app)? => {
-                self.begin_load(Some(backup))
+            (None, Some(Undo::Backup(backup))) => {
+                self.reject_backups_after(Some(backup));
+                if is_external(self.view, &self.app)? {
+                    self.begin_load(Some(backup))
+                } else {
+                    self.begin_restore(Some(backup), None)
+                }
             }
-            (None, Some(Undo::Backup(backup))) => self.begin_restore(Some(backup), None),
             (None, _) => self.refuse(|app| Refusal::NothingToUndo { app }),
         }
     }
@@ -147,6 +151,9 @@ impl Draft<'_> {
             _ => self.row.next_generation(),
         };
         self.begin_generation(purpose);
+        if let Some(backup) = copy.backup.filter(|_| purpose == Purpose::Use) {
+            self.record(DirectoryEvent::RestoredFrom { backup });
+        }
         let parent = copy
             .observed
             .path
@@ -227,6 +234,9 @@ impl Draft<'_> {
         if purpose == Purpose::Use && self.row.failover.is_some_and(|it| Some(it.node) == home) {
             let may_be_empty = self.row.may_be_empty;
             self.record(DirectoryEvent::Acknowledged { may_be_empty });
+        }
+        if purpose == Purpose::Use {
+            self.reject_backups_after(self.row.last_backup.or(self.row.origin));
         }
         // The source of a move has no data that its destination lacks.
         let replaced = previous.filter(|_| purpose != Purpose::Move);
