@@ -97,6 +97,8 @@ impl Fault {
                     .expect("not empty");
                 site.timeline
                     .note(Topic::Fault, format!("the clock is {} s ahead", ahead_ms / 1000));
+                site.was_clock_ahead
+                    .set(site.was_clock_ahead.get() || ahead_ms > 0);
                 host.set_clock(ahead_ms)?;
                 host.kill();
                 pause(duration).await;

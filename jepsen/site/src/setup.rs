@@ -65,6 +65,7 @@ impl<'a> Site<'a> {
             recovery_key: RefCell::default(),
             cluster_backup: RefCell::default(),
             has_fault: Cell::new(false),
+            was_clock_ahead: Cell::new(false),
         })
     }
 

@@ -65,6 +65,8 @@ pub struct Site<'a> {
     pub cluster_backup: RefCell<Option<ClusterBackup>>,
     /// Whether the step has a fault. Without one, commands must succeed.
     pub has_fault: Cell<bool>,
+    /// Whether clients may have seen timestamps from the future.
+    pub was_clock_ahead: Cell<bool>,
 }
 
 impl App {

@@ -22,7 +22,11 @@ impl Before {
             // The step may have replaced the data before it took the backup.
             let contains = &before & &app.required();
             let snapshot = app.store.ledger.borrow().snapshot(contains);
-            note_new(site, app, Some(snapshot)).await?;
+            let listed = list(site, app).await?;
+            let mut known = app.backups.borrow_mut();
+            for backup in items(&listed["backups"]) {
+                known.entry(key(backup)).or_insert(Some(snapshot.clone()));
+            }
         }
         Ok(())
     }
@@ -39,15 +43,13 @@ async fn list(site: &Site<'_>, app: &App) -> anyhow::Result<Value> {
     site.query(&format!("apps/{}/backups", app.holder())).await
 }
 
-/// Records the contents of the backups that are not known yet, and returns how many there are.
-pub async fn note_new(site: &Site<'_>, app: &App, contents: Option<Snapshot>) -> anyhow::Result<usize> {
-    let listed = list(site, app).await?;
+/// Records the contents of the newest backup, and returns whether it is new. Older ones may lack some of these records.
+pub async fn note_newest(site: &Site<'_>, app: &App, contents: Option<Snapshot>) -> anyhow::Result<bool> {
+    let newest = key(&list(site, app).await?["backups"][0]);
     let mut known = app.backups.borrow_mut();
-    let count = known.len();
-    for backup in items(&listed["backups"]) {
-        known.entry(key(backup)).or_insert(contents.clone());
-    }
-    Ok(known.len() - count)
+    let is_new = newest.0 > 0 && !known.contains_key(&newest);
+    known.entry(newest).or_insert(contents);
+    Ok(is_new)
 }
 
 /// The listed backups that must restore, by number, newest first.

@@ -23,9 +23,9 @@ pub async fn insist(site: &Site<'_>, app: &App) -> anyhow::Result<()> {
 
 async fn expect_new(site: &Site<'_>, app: &App, before: Records) -> anyhow::Result<()> {
     let snapshot = app.store.ledger.borrow().snapshot(before);
-    let count = backups::note_new(site, app, Some(snapshot)).await?;
+    let is_new = backups::note_newest(site, app, Some(snapshot)).await?;
     ensure!(
-        count > 0,
+        is_new,
         violation(
             Check::Effects,
             format!("the new backup of {} is not listed", app.name)

@@ -19,7 +19,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         .await?
         .json();
     sql(site, app, "DROP TABLE IF EXISTS spoiled;").await?;
-    backups::note_new(site, app, None).await?;
+    backups::note_newest(site, app, None).await?;
 
     let line = format!(
         "{} {} --yes",

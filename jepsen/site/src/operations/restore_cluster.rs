@@ -28,6 +28,10 @@ pub async fn replace_cluster(site: &Site<'_>, first: &Host<'_>, flag: &str) -> a
     let snapshots = restore_on(site, first, flag).await?;
     for ((store, snapshot), replaced) in site.replicated.iter().zip(snapshots).zip(replaced) {
         store.ledger.borrow_mut().return_to(&snapshot, &replaced);
+        // The manual asks for this, because a ZEO client rejects a server whose transaction IDs are behind its own.
+        if site.was_clock_ahead.get() {
+            store.restart().await?;
+        }
     }
     let key = site
         .cluster_backup
