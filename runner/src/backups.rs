@@ -4,7 +4,7 @@ use crate::commands::Commands;
 use crate::data::AppData;
 use crate::environment::Environment;
 use crate::failure::Failure;
-use crate::scratch::{Scratch, TempFile};
+use crate::scratch::{Scratch, TempDirectory, TempFile};
 use crate::{AssignedApp, DataTask, Link, Receipt, Report, Settings};
 use onward_node::{CallError, Files, Live};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
@@ -264,10 +264,12 @@ impl Backups {
             Some(DataTask::Restore { requested, backup }) if *requested == since => backup,
             _ => return Ok(()),
         };
+        // This task is dropped if the restore is canceled.
+        let scratch = Arc::new(TempDirectory(self.data.store.unpacking_path(app)));
         let unpacked = if self.data.has_identities(&assignment) {
-            self.prepare(app, assigned, backup, since).await
+            self.prepare(app, assigned, backup, since, &scratch).await
         } else {
-            self.replace(app, assigned, backup, since).await
+            self.replace(app, assigned, backup, since, &scratch).await
         };
         let why = match unpacked {
             Ok(report) => match self.link.report(report).await? {
@@ -275,8 +277,8 @@ impl Backups {
                 _ => return Ok(()),
             },
             Err(why) => {
-                let (scratch, _) = self.data.store.restore_paths(app, since);
-                let _ = tokio::fs::remove_dir_all(scratch).await;
+                // After a full disk, the app needs the space before it starts again.
+                let _ = tokio::fs::remove_dir_all(&scratch.0).await;
                 why
             }
         };
@@ -298,16 +300,17 @@ impl Backups {
         assigned: &AssignedApp,
         backup: &data::Backup,
         since: Revision,
+        scratch: &Arc<TempDirectory>,
     ) -> Result<Report, String> {
-        let (scratch, complete) = self.data.store.restore_paths(app, since);
+        let complete = self.data.store.unpacked_path(app, since);
         if !complete.exists() {
-            self.unpack(app, assigned, backup, &scratch).await?;
+            self.unpack(app, assigned, backup, scratch).await?;
             let content = if backup.is_dump {
                 Content::Dump
             } else {
                 Content::Data
             };
-            let finished = self.data.store.finish_unpacking(app, since, content);
+            let finished = self.data.store.finish_unpacking(&scratch.0, &complete, content);
             finished.map_err(|error| error.to_string())?;
         }
         let reported = self.data.report_unpacked(app, &complete).await;
@@ -326,13 +329,13 @@ impl Backups {
         assigned: &AssignedApp,
         backup: &data::Backup,
         since: Revision,
+        scratch: &Arc<TempDirectory>,
     ) -> Result<Report, String> {
         self.data.check_is_local()?;
         let store = &self.data.store;
         if !store.is_restored(app, since) {
-            let (scratch, _) = store.restore_paths(app, since);
-            self.unpack(app, assigned, backup, &scratch).await?;
-            let replaced = store.replace(app, &scratch, since, backup.is_dump);
+            self.unpack(app, assigned, backup, scratch).await?;
+            let replaced = store.replace(app, &scratch.0, since, backup.is_dump);
             replaced.map_err(|error| error.to_string())?;
         }
         Ok(Report::BackupRestored {
@@ -348,13 +351,14 @@ impl Backups {
         app: &Name,
         assigned: &AssignedApp,
         backup: &data::Backup,
-        directory: &Path,
+        directory: &Arc<TempDirectory>,
     ) -> Result<(), String> {
         let archive = self.files.path(backup.digest).await;
         let archive = archive.map_err(|error| error.to_string())?;
-        let target = directory.to_owned();
+        // The thread outlives a canceled task, and the directory must be removed after it.
+        let target = Arc::clone(directory);
         let is_uploaded = backup.node == data::UPLOADED;
-        blocking(move || snapshot::unpack(&archive, &target, is_uploaded)).await?;
+        blocking(move || snapshot::unpack(&archive, &target.0, is_uploaded)).await?;
         // The user of apps may have another number here; those of an image have the same.
         if !assigned.is_contained {
             let user = self
@@ -362,7 +366,7 @@ impl Backups {
                 .user(app)
                 .await
                 .map_err(|failure| failure.reason)?;
-            user.hand_over(directory)
+            user.hand_over(&directory.0)
                 .await
                 .map_err(|error| error.to_string())?;
         }

@@ -32,6 +32,17 @@ impl Scratch {
     }
 }
 
+/// A directory that is removed when it is dropped, unless it was renamed.
+pub(crate) struct TempDirectory(pub(crate) PathBuf);
+
+impl Drop for TempDirectory {
+    fn drop(&mut self) {
+        let path = std::mem::take(&mut self.0);
+        // A large tree takes too long for an async task. What remains after a failure is removed at the next start.
+        let _ = std::thread::Builder::new().spawn(move || onward_runner_host::files::remove_tree(&path));
+    }
+}
+
 /// A file that is removed when it is dropped.
 pub(crate) struct TempFile(pub(crate) PathBuf);
 

@@ -213,19 +213,20 @@ impl Store {
         remove_tree(&deleted)
     }
 
-    /// Where the backup of a restore is unpacked, and where it waits for the switch once it is complete.
-    pub fn restore_paths(&self, app: &Name, since: Revision) -> (PathBuf, PathBuf) {
-        (
-            self.scratch(app, &format!("restore.{since}")),
-            self.folder.join(format!("{app}.restored-{since}")),
-        )
+    /// A new path at which to unpack a backup. An earlier attempt may still be writing to its own, or deleting it.
+    pub fn unpacking_path(&self, app: &Name) -> PathBuf {
+        self.scratch(app, &format!("restore.{}", uuid::Uuid::new_v4()))
+    }
+
+    /// Where the backup of a restore waits for the switch once it is completely unpacked.
+    pub fn unpacked_path(&self, app: &Name, since: Revision) -> PathBuf {
+        self.folder.join(format!("{app}.restored-{since}"))
     }
 
     /// Gives a completely unpacked backup an identity, and its final name.
-    pub fn finish_unpacking(&self, app: &Name, since: Revision, content: Content) -> io::Result<()> {
-        let (scratch, complete) = self.restore_paths(app, since);
-        Marker::new(self.id()?, 0, content).write(&scratch)?;
-        self.rename(&scratch, &complete)
+    pub fn finish_unpacking(&self, scratch: &Path, complete: &Path, content: Content) -> io::Result<()> {
+        Marker::new(self.id()?, 0, content).write(scratch)?;
+        self.rename(scratch, complete)
     }
 
     /// Removes what a crash has left of deletions, and of backups that were being unpacked. Call it before any restore begins.
@@ -282,10 +283,12 @@ mod tests {
             fs::write(store.make(&app, &User::own()).unwrap().join("rows"), "old").unwrap();
             let old = Marker::new(store.id().unwrap(), 1, Content::Data);
             store.directories(&app).unwrap()[0].mark(old).unwrap();
-            let (scratch, _) = store.restore_paths(&app, Revision(7));
+            let scratch = store.unpacking_path(&app);
             fs::create_dir(&scratch).unwrap();
             fs::write(scratch.join("rows"), "new").unwrap();
-            store.finish_unpacking(&app, Revision(7), Content::Dump).unwrap();
+            store
+                .finish_unpacking(&scratch, &store.unpacked_path(&app, Revision(7)), Content::Dump)
+                .unwrap();
 
             let id = store.directories(&app).unwrap()[1].identity().unwrap().id;
             let find = |id| {
