@@ -92,7 +92,8 @@ async fn end_drill(session: &mut Session<'_>, EndDrill { yes }: EndDrill) -> Res
         let mut text = "the drill has ended; check `onward recovery status` for paused work".to_owned();
         if !stopped.is_empty() {
             text += &format!(
-                "\nthese apps are stopped: {stopped}\nstart each with `onward app start NAME`, the service apps of add-ons first; then see `onward status` for apps that lack their data"
+                "\nthese apps are stopped: {stopped}\nstart each with `onward app start NAME`, the service apps of \
+                 add-ons first; then see `onward status` for apps that lack their data"
             );
         }
         text

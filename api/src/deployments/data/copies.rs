@@ -212,7 +212,7 @@ async fn checkpoint(
     let command = match step {
         CheckpointStep::Prepare => DirectoryCommand::PrepareCheckpoint,
         CheckpointStep::Set => DirectoryCommand::Checkpoint { backup },
-        CheckpointStep::Withdraw => DirectoryCommand::WithdrawCheckpoint,
+        CheckpointStep::Withdraw => DirectoryCommand::WithdrawCheckpoint { backup },
     };
     app.propose(call, command.on(&Name(name))).await?.answer()
 }

@@ -220,7 +220,8 @@ async fn save_present_data(session: &mut Session<'_>, target: &Target, service: 
     if let Some(saved) = saved {
         let Target { app, kind } = target;
         session.output.message(&format!(
-            "saved the present data as backup {saved}; to return to it after the import, run `onward addon restore {app} {kind} {saved}`"
+            "saved the present data as backup {saved}; to return to it after the import, run \
+             `onward addon restore {app} {kind} {saved}`"
         ));
     }
     Ok(saved)
@@ -251,7 +252,7 @@ async fn restore(
     const INCOMPLETE: &str = "the add-on's data may be incomplete";
     let service = target.running_service_app(session).await?;
     // `checkpoint` warns if the cluster refuses checkpoints.
-    let _ = session
+    let prepared = session
         .client
         .app_data_checkpoint(&service, CheckpointStep::Prepare, None)
         .await;
@@ -293,11 +294,11 @@ async fn restore(
         }
     };
     // A rejected dump must leave the backups and the target of an undo as they were.
-    if is_unchanged && matches!(status, Ok(1..)) {
+    if prepared.is_ok() && is_unchanged && matches!(status, Ok(1..)) {
         // If this fails, the data is still the same as in the backup that an undo restores.
         let withdrawn = session
             .client
-            .app_data_checkpoint(&service, CheckpointStep::Withdraw, None)
+            .app_data_checkpoint(&service, CheckpointStep::Withdraw, saved)
             .await;
         if let (Ok(_), Some(saved)) = (withdrawn, saved) {
             session

@@ -82,8 +82,10 @@ pub enum DirectoryCommand {
     },
     /// Let the next backup displace no other, and the next checkpoint be withdrawn.
     PrepareCheckpoint,
-    /// Take back the last checkpoint and delete its backup, because the client has changed nothing.
-    WithdrawCheckpoint,
+    /// Take back the last checkpoint and delete its backup, if it is this one, because the client has changed nothing.
+    WithdrawCheckpoint {
+        backup: Option<u64>,
+    },
 }
 
 impl DirectoryCommand {
@@ -107,7 +109,7 @@ impl DirectoryCommand {
                 | Acknowledge
                 | Checkpoint { .. }
                 | PrepareCheckpoint
-                | WithdrawCheckpoint
+                | WithdrawCheckpoint { .. }
         )
     }
 }
@@ -126,8 +128,8 @@ impl Draft<'_> {
                 self.record(DirectoryEvent::CheckpointPrepared);
                 Ok(())
             }
-            DirectoryCommand::WithdrawCheckpoint => {
-                self.withdraw_checkpoint();
+            DirectoryCommand::WithdrawCheckpoint { backup } => {
+                self.withdraw_checkpoint(backup);
                 Ok(())
             }
             DirectoryCommand::Evacuate => {

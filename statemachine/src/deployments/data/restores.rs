@@ -135,11 +135,11 @@ impl Draft<'_> {
         Ok(())
     }
 
-    pub(super) fn withdraw_checkpoint(&mut self) {
-        let Some(before) = self.row.before_checkpoint else {
+    pub(super) fn withdraw_checkpoint(&mut self, backup: Option<u64>) {
+        if self.row.before_checkpoint.is_none() || self.row.undo != backup.map(Undo::Backup) {
             return;
-        };
-        if let Some(Undo::Backup(backup)) = self.row.undo.filter(|_| self.row.undo != before.undo) {
+        }
+        if let Some(backup) = backup {
             self.record(DirectoryEvent::BackupDeleted { backup });
         }
         self.record(DirectoryEvent::CheckpointWithdrawn);
