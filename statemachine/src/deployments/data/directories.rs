@@ -205,7 +205,7 @@ pub struct BeforeCheckpoint {
     pub last_backup: Option<u64>,
     pub origin: Option<u64>,
     /// Whether the next backup is the checkpoint's, which must not displace any other.
-    pub awaits_backup: bool,
+    pub is_backup_due: bool,
 }
 
 /// The directories of one app. The row outlives the app, as they do.

@@ -177,7 +177,7 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
                 undo: row.undo,
                 last_backup: row.last_backup,
                 origin: row.origin,
-                awaits_backup: true,
+                is_backup_due: true,
             });
         }
         &DirectoryEvent::Checkpointed { backup } => {
@@ -258,7 +258,7 @@ fn set_order(row: &mut Directories, id: Uuid, order: Option<Order>) {
 
 fn stop_awaiting_backup(row: &mut Directories) {
     if let Some(before) = &mut row.before_checkpoint {
-        before.awaits_backup = false;
+        before.is_backup_due = false;
     }
 }
 

@@ -235,7 +235,7 @@ impl Draft<'_> {
         if let Some(backup) = if is_import { protected } else { Some(number) } {
             self.record(DirectoryEvent::BackedUp { backup });
         }
-        if self.row.before_checkpoint.is_some_and(|it| it.awaits_backup) {
+        if self.row.before_checkpoint.is_some_and(|it| it.is_backup_due) {
             return Ok(());
         }
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
