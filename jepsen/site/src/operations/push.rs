@@ -29,11 +29,14 @@ pub async fn first(site: &Site<'_>, app: &App) -> anyhow::Result<()> {
     site.unless_faultless("git push", outcome).map(drop)
 }
 
-/// Returns the new version, if the push has succeeded.
+/// Returns the new version, if the first push has succeeded. Otherwise it is repeated, which may add a second release.
 pub async fn deploy(site: &Site<'_>, app: &App, random: &mut Random) -> anyhow::Result<Option<String>> {
     let version = random.random::<u32>().to_string();
     let outcome = push(site, app, &version).await?;
     if !site.unless_faultless("git push", outcome)?.is_ok() {
+        let succeeds = async || push(site, app, &version).await.is_ok_and(|it| it.is_ok());
+        site.expect("a repeated push succeeds", succeeds).await?;
+        expect_version(site, app, &version).await?;
         return Ok(None);
     }
     expect_version(site, app, &version).await?;
