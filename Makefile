@@ -6,6 +6,7 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 
 cargo := scripts/cargo
+clippy_workspace := $(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
 prettier := node "$$(scripts/install-npm prettier)/bin/prettier.cjs" --print-width 130 --log-level warn \
 	servers/console/page servers/console/*.{ts,mjs} tests/console/*.js
 
@@ -31,7 +32,7 @@ test: ## Run what CI runs: install missing dependencies, lint, and test
 
 .PHONY: check
 check: fmt-check shellcheck ## Check formatting, Clippy, unit tests and golden tests; needs no root
-	$(cargo) clippy --workspace --all-targets --locked -- -D warnings
+	$(clippy_workspace)
 	@scripts/nextest --lib --test scripts --filterset 'not (package(onward-jepsen) & test(/^(cluster|nemesis|net)::tests::/))'
 
 .PHONY: site-test
@@ -45,7 +46,7 @@ simulation: # The tests that need simulated nodes. `onward` is not built, so tha
 		--filterset 'binary(simulation) | test(/^sim::/)'
 
 .PHONY: nightly
-nightly: ## Run a daily rotating subset of the long tests and fault tests (at most 60 minutes)
+nightly: ## Run a daily rotating subset of the long tests and fault tests (about an hour)
 	@scripts/install-deps test
 	@scripts/nightly
 
@@ -74,7 +75,7 @@ ruff:
 .PHONY: clippy
 clippy: # The features add the simulator and the planted bugs. Only two libraries have code that they turn off.
 	$(cargo) clippy --package onward-raft --package onward-statemachine --locked -- -D warnings
-	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
+	$(clippy_workspace)
 
 .PHONY: doc
 doc: # Crate docs link to private modules, which are documented too. For `--examples`, see scripts/env.

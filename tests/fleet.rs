@@ -1,13 +1,14 @@
 //! Thousands of machines: registered, chosen by label, and switched by their controllers under a limit, of which a tenth is broken.
 
 use crate::power::{certificate, put_accounts, server, servers};
-use crate::support::{Process, eventually};
+use crate::support::{Process, eventually, eventually_within};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{BufRead, BufReader, Lines, Write};
 use std::path::Path;
 use std::process::{ChildStdin, ChildStdout, Command, Stdio};
+use std::time::Duration;
 
 /// Each way in which controllers are broken, and the failure that is reported for it.
 const BROKEN: [(&str, &str); 5] = [
@@ -35,7 +36,7 @@ fn controllers(folder: &Path, count: usize, net: u8) -> (Process, ChildStdin, Li
     (controllers, asks.expect("it is piped"), said)
 }
 
-/// Cycles the power of `count` machines; each has its result within `wait`.
+/// Cycles the power of `count` machines; the command waits for `wait`.
 fn cycle(count: usize, wait: &str) {
     let folder = tempfile::tempdir().expect("a temporary directory");
     let cluster = server(folder.path());
@@ -75,7 +76,9 @@ fn cycle(count: usize, wait: &str) {
         .map(|(how, _)| (*how, count / 50))
         .chain([("done", count - count / 10)])
         .collect();
-    eventually("it is told of each machine how it is", || {
+    // Each silent controller occupies one of the 50 slots for a minute.
+    let limit = Duration::from_secs(60 + count as u64 / 5);
+    eventually_within(limit, "every machine has its result", || {
         let status = cluster.cli(&["machine", "power", "status", "-l", "role=worker", "-o", "json"]);
         let status: Vec<Value> = serde_json::from_slice(&status.stdout).expect("JSON");
         let mut found: BTreeMap<&str, usize> = BTreeMap::new();

@@ -27,7 +27,10 @@ use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
 /// The binary under test.
-pub const ONWARD: &str = env!("CARGO_BIN_EXE_onward");
+pub const ONWARD: &str = match option_env!("ONWARD_BINARY") {
+    Some(other) => other,
+    None => env!("CARGO_BIN_EXE_onward"),
+};
 
 /// How long anything may take that the test waits for. Generous: it bounds a hang, it does not measure.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
@@ -487,14 +490,19 @@ pub fn signal(pid: u32, signal: nix::sys::signal::Signal) {
 }
 
 /// Waits until `condition` holds; panics with `what` when it does not within [`TIMEOUT`].
-pub fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
-    let deadline = Instant::now() + TIMEOUT;
+pub fn eventually(what: &str, condition: impl FnMut() -> bool) {
+    eventually_within(TIMEOUT, what, condition);
+}
+
+/// Like [`eventually`], for work that takes minutes.
+pub fn eventually_within(limit: Duration, what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + limit;
     loop {
         let started = Instant::now();
         if condition() {
             return;
         }
-        assert!(Instant::now() < deadline, "not so in {TIMEOUT:?}: {what}");
+        assert!(Instant::now() < deadline, "not so in {limit:?}: {what}");
         // A condition that runs the CLI would otherwise take half a core from the servers that it waits for.
         std::thread::sleep(
             (started.elapsed() * 4).clamp(Duration::from_millis(50), Duration::from_millis(400)),
