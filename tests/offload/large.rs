@@ -8,7 +8,7 @@ use super::{
 };
 use crate::objects;
 use crate::support::alone::text;
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, Node, eventually};
 use std::time::{Duration, Instant};
 
 #[test]
@@ -93,7 +93,14 @@ fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
     let limit = mib / 5 + 350;
     let deadline = Instant::now() + Duration::from_secs(300);
     while largest() > limit - mib / 10 {
-        assert!(Instant::now() < deadline, "{} MiB on a server", largest());
+        if Instant::now() > deadline {
+            let parts = |node: &Node| {
+                ["log", "state", "snap", "cache"]
+                    .map(|part| (part, disk_use(&node.dir.join("data").join(part)) >> 20))
+            };
+            let sizes: Vec<_> = cluster.nodes.iter().map(parts).collect();
+            panic!("a server has not freed its disk; MiB: {sizes:?}");
+        }
         std::thread::sleep(Duration::from_secs(1));
     }
     done("vacuum");

@@ -108,6 +108,7 @@ impl NodeCore {
             let mut told = false;
             loop {
                 floor.mark_unchanged();
+                self.replace_stale_snapshot().await;
                 let pause = self.move_base(&mut told).await;
                 self.vacuum().await;
                 let core = self.clone();

@@ -6,6 +6,7 @@ use crate::platform::runtime::blocking;
 use onward_node::Proposal;
 use onward_statemachine::objects::segments::bytes_moved;
 use onward_statemachine::{Actor, Command, history, system};
+use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -33,11 +34,24 @@ impl NodeCore {
             Err(error) => return tracing::warn!(%error, "cannot free the disk space of offloaded ZODB data"),
         }
         self.disk_space.vacuumed_at.store(self.state.applied().0, Relaxed);
+        self.replace_stale_snapshot().await;
+    }
+
+    /// Requests a snapshot if the newest one still holds files from before the last vacuum. The caller repeats this,
+    /// because openraft ignores the request while it is building another snapshot.
+    pub(crate) async fn replace_stale_snapshot(self: &Arc<Self>) {
+        let vacuumed_at = self.disk_space.vacuumed_at.load(Relaxed);
+        let newest = self.raft.metrics().borrow_watched().snapshot.map(|id| id.index);
+        if vacuumed_at == 0 || newest > Some(vacuumed_at) {
+            return;
+        }
         // A snapshot replaces the previous one only if an entry was applied in between.
-        let mark = Command::System(system::Command::MarkState { agreed: None });
-        let proposal = Proposal::new(Actor::new("raft:vacuum"), mark);
-        if let Err(error) = self.propose_timed(proposal, PROPOSE_MS).await {
-            tracing::debug!(%error, "cannot append an entry before the snapshot");
+        if self.state.applied().0 == vacuumed_at {
+            let mark = Command::System(system::Command::MarkState { agreed: None });
+            let proposal = Proposal::new(Actor::new("raft:vacuum"), mark);
+            if let Err(error) = self.propose_timed(proposal, PROPOSE_MS).await {
+                tracing::debug!(%error, "cannot append an entry before the snapshot");
+            }
         }
         if let Err(error) = self.raft.trigger().snapshot().await {
             tracing::debug!(%error, "cannot trigger a snapshot");
