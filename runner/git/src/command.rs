@@ -6,6 +6,7 @@ use super::ssh::{KNOWN_HOSTS, Ssh};
 use nix::sys::signal::{Signal, killpg};
 use nix::unistd::Pid;
 use onward_node::Live;
+use onward_node::permissions::change_mode;
 use onward_runner_host::environment;
 use onward_runner_host::processes;
 use std::collections::BTreeMap;
@@ -288,7 +289,7 @@ impl GitCli {
     }
 }
 
-/// Ensures that a file in a folder has this text; a newly written file gets this mode.
+/// Ensures that a file in a folder has this text and this mode.
 pub async fn ensure_file(home: &Path, name: &str, text: &str, mode: u32) -> Result<(), GitError> {
     let failed = |error| GitError::Io(format!("cannot create {}", home.display()), error);
     let file = home.join(name);
@@ -296,7 +297,8 @@ pub async fn ensure_file(home: &Path, name: &str, text: &str, mode: u32) -> Resu
         .await
         .is_ok_and(|there| there == text.as_bytes())
     {
-        return Ok(());
+        // Version 0.2.0 may have removed permissions at a restart.
+        return change_mode(&file, |_| mode).map_err(failed);
     }
     tokio::fs::create_dir_all(home).await.map_err(failed)?;
     // Another git may be reading the file.

@@ -45,7 +45,8 @@ pub fn close(node: &Path, folder: &Path, data: &Path) -> io::Result<()> {
     only(node, &users)?;
     if folder.exists() {
         only(folder, &users)?;
-        shut_but(folder, if users.is_empty() { &[] } else { &OPEN })?;
+        // With no users, `folder` stops everyone. The files below it keep the modes that the next apps need.
+        shut_but(folder, &OPEN)?;
         close_trees(folder);
     }
     match fs::metadata(data) {
@@ -214,7 +215,7 @@ mod tests {
     #[test]
     fn who_ran_apps_passes_and_nobody_else() {
         if !Uid::effective().is_root() {
-            return;
+            return onward_testing::skip("switching users requires root");
         }
         let scratch = tempfile::tempdir().unwrap();
         change_mode(scratch.path(), |_| 0o711).unwrap();
@@ -245,6 +246,9 @@ mod tests {
         }
         assert!(!passes(4003, &path("node")));
 
+        let runtime = path("node/apps/runtimes/python-3.12");
+        fs::create_dir(&runtime).unwrap();
+        change_mode(&runtime, |_| 0o755).unwrap();
         fs::remove_dir_all(path("node/apps/instances/web")).unwrap();
         close(&path("node"), &path("node/apps"), &path("node-apps")).unwrap();
         for folder in ["node", "node/apps", "node-apps"] {
@@ -255,5 +259,10 @@ mod tests {
             );
             assert_eq!(listed(&path(folder)).unwrap(), BTreeSet::new());
         }
+        assert!(!passes(4001, &runtime));
+
+        // A restart without instances leaves the files usable for the next app.
+        open(&path("node/apps"), Uid::from_raw(4001)).unwrap();
+        assert!(passes(4001, &runtime));
     }
 }

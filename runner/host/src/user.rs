@@ -449,7 +449,7 @@ mod tests {
     #[test]
     fn a_tree_is_handed_over_and_what_links_lead_to_is_not() {
         if !Uid::effective().is_root() {
-            return;
+            return onward_testing::skip("changing owners requires root");
         }
         let scratch = tempfile::tempdir().unwrap();
         let (tree, other) = (scratch.path().join("tree"), scratch.path().join("key"));
