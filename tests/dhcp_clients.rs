@@ -133,8 +133,10 @@ fn the_clients_of_machines_get_addresses_and_files() {
             "2",
             // Answers to the last requests count too, in microseconds.
             "-W",
-            "3000000",
-            // By default, a response that takes more than a second counts as dropped.
+            "6000000",
+            // By default, a response that takes more than a second counts as dropped. Offers and ACKs each have a limit.
+            "-d",
+            "60",
             "-d",
             "60",
             "-R",

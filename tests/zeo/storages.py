@@ -73,6 +73,7 @@ def history(node: Node) -> None:
     for number in range(5):
         commit(db, number)
     assert len(storage.history(z64, size=10)) > 5
+    time.sleep(2)  # What is too young for the first pack would wait a minute for the next.
     onward(node, "object", "storage", "set", "young", "--history", "1s")
     eventually("what was replaced goes by itself", lambda: len(storage.history(z64, size=10)) == 1)
     with db.transaction() as connection:

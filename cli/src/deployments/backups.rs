@@ -116,8 +116,17 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
 
 /// Takes a backup, which is the first in the result.
 pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped<Backups>> {
+    let newest = |found: &Stamped<Backups>| found.value.backups.first().map(|it| it.backup);
+    let before = newest(&session.client.app_backups(app).await?);
     let asked = session.client.app_back_up(app).await?;
-    follow(session, app, asked.revision).await
+    let done = follow(session, app, asked.revision).await?;
+    // A restore or a failover can end the backup and leave no failure behind.
+    if newest(&done) <= before {
+        return Err(Failure::Refused(format!(
+            "the backup of app `{app}` was interrupted, and no backup was stored; run the command again"
+        )));
+    }
+    Ok(done)
 }
 
 pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> Result {

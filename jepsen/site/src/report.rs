@@ -12,7 +12,13 @@ use std::path::Path;
 /// How much of the timeline is printed after a failure.
 const LAST_ENTRIES: usize = 12;
 
-pub fn write(site: &Site<'_>, steps: &[Step], result: &anyhow::Result<()>, dir: &Path) -> anyhow::Result<()> {
+pub fn write(
+    site: &Site<'_>,
+    steps: &[Step],
+    result: &anyhow::Result<()>,
+    dir: &Path,
+    binary: &Path,
+) -> anyhow::Result<()> {
     let (verdict, reason) = match result {
         Ok(()) => (Finding::Pass, String::new()),
         Err(error) if error.is::<Violation>() => (Finding::Fail, format!("{error:#}")),
@@ -67,7 +73,8 @@ pub fn write(site: &Site<'_>, steps: &[Step], result: &anyhow::Result<()>, dir: 
         }
         println!("\n{reason}\n");
         println!(
-            "replay   make site-test REPLAY={}",
+            "replay   ONWARD_BINARY={} make site-test REPLAY={}",
+            binary.display(),
             dir.join("operations.txt").display()
         );
     }

@@ -13,6 +13,7 @@ use rand::SeedableRng;
 use rand::rngs::ChaCha8Rng;
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::time::Instant;
 
 /// More than any run gets through.
@@ -36,6 +37,14 @@ pub async fn run(options: &Options, disks: &Path) -> anyhow::Result<bool> {
             plan::generate(options.seed, STEPS_MAX, options.upgrade_from.is_some()),
         ),
     };
+    ensure!(!steps.is_empty(), "the replay file has no operations");
+    ensure!(options.minutes > 0.0, "--minutes must be more than 0");
+    let zeo = Command::new(&options.python).args(["-c", "import ZEO"]).output();
+    ensure!(
+        zeo.is_ok_and(|output| output.status.success()),
+        "{} is not a Python interpreter that has ZEO",
+        options.python.display()
+    );
     let first = if steps
         .iter()
         .any(|step| step.operation.name == operations::UPGRADE)
@@ -64,13 +73,17 @@ pub async fn run(options: &Options, disks: &Path) -> anyhow::Result<bool> {
         python: &options.python,
     };
 
-    let dir = std::path::absolute(options.dir.join(name))?;
-    if dir.join("timeline.txt").exists() {
-        fs::remove_dir_all(&dir)?;
+    // An earlier run's directory has its evidence, and often the file that is being replayed.
+    let mut dir = std::path::absolute(options.dir.join(&name))?;
+    let mut number = 1;
+    while dir.exists() {
+        number += 1;
+        dir.set_file_name(format!("{name}-{number}"));
     }
     let logs = dir.join("logs");
     fs::create_dir_all(&logs).with_context(|| format!("cannot create {}", logs.display()))?;
     let timeline = Timeline::create(&dir.join("timeline.txt"))?;
+    timeline.note(Topic::Step, format!("testing {}", options.binary.display()));
     let network = Network::new(Isolation::Namespaces, OUTSIDE, false).await?;
     let site = Site::new(&network, &timeline, programs, disks, &logs).await?;
 
@@ -84,7 +97,7 @@ pub async fn run(options: &Options, disks: &Path) -> anyhow::Result<bool> {
         timeline.note(Topic::Failure, format!("{error:#}"));
         site.run("status").await;
     }
-    report::write(&site, &taken, &result, &dir)?;
+    report::write(&site, &taken, &result, &dir, &options.binary)?;
     if options.hold && result.is_err() {
         eprintln!(
             "the site keeps running; use `onward --server unix:{}/HOST/data/onward.sock` in its mount namespace",
