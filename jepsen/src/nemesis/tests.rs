@@ -283,9 +283,12 @@ async fn disks_are_struck_and_nodes_come_back() {
 
 #[tokio::test]
 async fn a_follower_that_is_held_back_needs_a_snapshot() {
-    let faults = [Hold::Paused, Hold::Killed, Hold::Alone].map(Fault::Snapshot);
-    let plan = in_a_row(&faults, 2 * SECOND);
-    if let Some((dir, cluster)) = cluster(Isolation::Namespaces, 3, fittings(&plan.kinds, 0)).await {
+    // Each fault gets a new cluster, because the leader keeps the log for a follower that is still catching up.
+    for hold in [Hold::Paused, Hold::Killed, Hold::Alone] {
+        let plan = in_a_row(&[Fault::Snapshot(hold)], 2 * SECOND);
+        let Some((dir, cluster)) = cluster(Isolation::Namespaces, 3, fittings(&plan.kinds, 0)).await else {
+            return;
+        };
         carry_out(&cluster, dir.path(), &plan).await;
         eventually("all have the same", async || {
             let mut applied = Vec::new();
