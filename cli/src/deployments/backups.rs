@@ -120,7 +120,7 @@ pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped
     let before = newest(&session.client.app_backups(app).await?);
     let asked = session.client.app_back_up(app).await?;
     let done = follow(session, app, asked.revision).await?;
-    // A restore or a failover can end the backup and leave no failure behind.
+    // A restore that someone requests meanwhile ends the backup, and leaves no failure behind.
     if newest(&done) <= before {
         return Err(Failure::Refused(format!(
             "the backup of app `{app}` was interrupted, and no backup was stored; run the command again"
@@ -131,16 +131,14 @@ pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped
 
 pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> Result {
     let done = take(session, &app).await?;
-    session
-        .output
-        .done(&done, |done| match done.value.backups.first() {
-            Some(made) => format!(
-                "{app}: backup {} stored in the cluster ({})",
-                made.backup,
-                size(made.size)
-            ),
-            None => format!("{app}: no backups are stored"),
-        })
+    session.output.done(&done, |done| {
+        let made = &done.value.backups[0];
+        format!(
+            "{app}: backup {} stored in the cluster ({})",
+            made.backup,
+            size(made.size)
+        )
+    })
 }
 
 pub(super) async fn delete(session: &mut Session<'_>, Delete { app, backup, yes }: Delete) -> Result {

@@ -289,7 +289,7 @@ impl GitCli {
     }
 }
 
-/// Ensures that a file in a folder has this text and this mode.
+/// Ensures that a file in a directory has this text and this mode.
 pub async fn ensure_file(home: &Path, name: &str, text: &str, mode: u32) -> Result<(), GitError> {
     let failed = |error| GitError::Io(format!("cannot create {}", home.display()), error);
     let file = home.join(name);

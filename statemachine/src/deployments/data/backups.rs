@@ -324,7 +324,9 @@ pub(super) fn evolve(txn: &mut Txn<'_>, ctx: &Context, app: &Name, event: &Backu
                 node,
                 ..it
             });
-            row.failure = None;
+            if !super::directories(txn, app)?.is_failing_over() {
+                row.failure = None;
+            }
         }
         BackupEvent::Resumed => row.restoring = None,
         BackupEvent::Failed { reason } => {

@@ -272,6 +272,16 @@ impl Directories {
         self.current.is_some_and(|current| current.id == id)
     }
 
+    /// A failover keeps the failure of an earlier backup or restore, for which a client may still be waiting.
+    pub(super) fn is_failing_over(&self) -> bool {
+        matches!(
+            self.operation,
+            Some(
+                Operation::Unpack { purpose } | Operation::Switch { purpose, .. } | Operation::Trial { purpose, .. }
+            ) if matches!(purpose, Purpose::Failover { .. })
+        )
+    }
+
     pub(super) fn was_found_empty(&self) -> bool {
         self.emptied.is_some_and(|emptied| !emptied.is_requested)
     }

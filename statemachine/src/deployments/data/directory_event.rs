@@ -138,7 +138,9 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             row.undo = undo;
             row.before_checkpoint = None;
             row.emptied.take_if(|_| is_replaced);
-            clear_failure(txn, app)?;
+            if failover.is_none() {
+                clear_failure(txn, app)?;
+            }
             row.failover = match (row.failover, failover) {
                 // The alarm must cover both periods.
                 (Some(first), Some(second)) => Some(Failover {

@@ -108,6 +108,9 @@ impl Draft<'_> {
             return Ok(());
         };
         self.make_way()?;
+        if self.backups.asked.is_some() {
+            self.record_failure(&format!("backup failed: node {} is unavailable", data.node));
+        }
         self.decide_as_before(&BackupCommand::Restore {
             backup: Some(backup.number),
             node: Some(node),
