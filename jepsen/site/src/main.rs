@@ -23,6 +23,7 @@ use anyhow::{Context, ensure};
 use clap::Parser;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};
+use tokio::signal::unix::{SignalKind, signal};
 
 /// Operate a whole site while faults strike, and check that it keeps its users' data. Requires root.
 ///
@@ -80,6 +81,8 @@ fn run_in_sandbox() -> anyhow::Result<bool> {
         nix::unistd::geteuid().is_root(),
         "the site test requires root, to create network namespaces and mount disks"
     );
+    // After Ctrl-C, the test writes its report. This process must outlast it, and remove the directory.
+    let _interrupts = signal(SignalKind::interrupt())?;
     // Sockets need a short path, and the users of teams must be able to follow it.
     let disks = tempfile::Builder::new().prefix("site-").tempdir_in("/tmp")?;
     // The shell is process 1, and reaps the processes of hosts that were switched off.

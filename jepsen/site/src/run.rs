@@ -6,7 +6,7 @@ use crate::setup::Programs;
 use crate::site::{OUTSIDE, Site};
 use crate::timeline::{Timeline, Topic};
 use crate::{Options, checks, operations, report};
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use futures::future::try_join_all;
 use onward_jepsen::net::{Isolation, Network};
 use rand::SeedableRng;
@@ -92,6 +92,7 @@ pub async fn run(options: &Options, disks: &Path) -> anyhow::Result<bool> {
     let result = tokio::select! {
         result = Box::pin(operate(&site, &steps, seconds, &mut taken, &dir)) => result,
         result = supervise(&site) => result,
+        _ = tokio::signal::ctrl_c() => Err(anyhow!("interrupted")),
     };
     if let Err(error) = &result {
         timeline.note(Topic::Failure, format!("{error:#}"));
@@ -103,7 +104,10 @@ pub async fn run(options: &Options, disks: &Path) -> anyhow::Result<bool> {
             "the site keeps running; use `onward --server unix:{}/HOST/data/onward.sock` in its mount namespace",
             disks.display()
         );
-        supervise(&site).await?;
+        tokio::select! {
+            result = supervise(&site) => result?,
+            _ = tokio::signal::ctrl_c() => {}
+        }
     }
     Ok(result.is_ok())
 }
