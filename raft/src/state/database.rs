@@ -8,6 +8,7 @@ use super::column_families::{
     EDGES, FAMILIES, Families, JOURNAL, OBJECT_BYTES, RAFT, REPLIES, ROWS, cache, families,
 };
 use super::hash::HashState;
+use super::unfinished_blobs;
 use crate::log::record::StoredNodes;
 use crate::log::stored::{decode_log_id, encode_log_id, invalid, other};
 use crate::types::{LogId, StoredMembership};
@@ -166,7 +167,11 @@ impl RocksState {
         options.set_stats_dump_period_sec(0);
         options.set_paranoid_checks(true);
         let cache = cache(cache_bytes);
+        let unfinished = unfinished_blobs::find(path);
         let db = DB::open_cf_descriptors(&options, path, families(&cache)).map_err(other)?;
+        if let Err(error) = unfinished_blobs::remove(&db, &unfinished) {
+            tracing::warn!(%error, "cannot delete the files that a crash left in the state database");
+        }
         Ok(RocksState { db })
     }
 

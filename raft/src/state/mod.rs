@@ -32,6 +32,7 @@ pub(crate) mod snapshot;
 pub(crate) mod stores;
 #[cfg(test)]
 mod tests;
+mod unfinished_blobs;
 mod vacuum;
 
 pub(crate) use apply::StateStore;
