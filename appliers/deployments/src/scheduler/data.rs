@@ -7,7 +7,7 @@ use onward_statemachine::deployments::data::{
     self, Absence, BackupCommand, DirectoryCommand, Operation, Purpose, Restoring,
 };
 use onward_statemachine::deployments::instances;
-use onward_statemachine::{Command, NodeId, Revision};
+use onward_statemachine::{Command, Millis, NodeId, Revision};
 
 /// How long a failover that has failed waits for its next try, in ms.
 const AGAIN_MS: u64 = 60_000;
@@ -82,8 +82,10 @@ impl Step<'_, '_> {
                     "backup failed: the add-on's service app is stopped; run `onward app start {}`",
                     self.name
                 )
+            } else if let Some(node) = app.home() {
+                format!("backup failed: node {node}, which stores the app's data, is unreachable")
             } else {
-                "backup failed: the node that stores the app's data is unreachable, or the data no longer exists".to_owned()
+                "backup failed: the app has no data".to_owned()
             };
             return self.home().is_none().then(|| self.fail(asked, &reason));
         }
@@ -220,9 +222,12 @@ impl Step<'_, '_> {
             || (observed.contacts.contains_key(&data.node) && !observed.observers.contains(&data.node));
         let has_failed =
             (is_in_service && app.directories.absence.is_none()) || observed.abandoned.contains(&data.node);
-        let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
-        let is_due = observed.now.since(data.waiting_since?) >= observed.lost_after_ms
-            && failed_at.is_none_or(|at| observed.now.since(at) >= AGAIN_MS);
+        let waiting_since = data.waiting_since?;
+        let is_due_at = |time: Millis| time.since(waiting_since) >= observed.lost_after_ms;
+        // A failure from before the failover was due is of another operation, and is no reason to back off.
+        let failure = app.backups.failure.as_ref().filter(|(at, _)| is_due_at(*at));
+        let is_due =
+            is_due_at(observed.now) && failure.is_none_or(|(at, _)| observed.now.since(*at) >= AGAIN_MS);
         if !(app.running && app.backup.failover && !app.is_external && has_failed && is_due) {
             return None;
         }

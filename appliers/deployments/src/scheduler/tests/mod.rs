@@ -14,7 +14,7 @@ use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{
     self, Active, Ending, Instance, Kind, Ordinal, Rollout, RolloutNumber, Serving, State, Step,
 };
-use onward_statemachine::deployments::{builds, releases};
+use onward_statemachine::deployments::{builds, nodes, releases};
 use onward_statemachine::{Actor, Command, Generation, Millis, NodeId, Revision};
 use std::collections::BTreeMap;
 
@@ -400,4 +400,43 @@ fn a_build_that_nobody_waits_for_is_ended() {
         ..serving(1)
     };
     assert!(!ended(elsewhere));
+}
+
+#[test]
+fn only_a_failed_failover_delays_the_next_one() {
+    let fails_over = |failed_at: u64| {
+        let mut app = App {
+            running: true,
+            processes: vec![Demand::default()],
+            data: Some(Data {
+                store: uuid::Uuid::nil(),
+                node: NodeId(3),
+                path: "/srv/apps/web".into(),
+                waiting_since: Some(Millis(90_000)),
+                modified: Revision(1),
+            }),
+            ..App::default()
+        };
+        app.backup.failover = true;
+        app.directories.last_backup = Some(1);
+        app.backups.failure = Some((Millis(failed_at), "it failed".into()));
+        app.backups.kept.push(data::Backup {
+            number: 1,
+            digest: onward_statemachine::files::Digest::of(b"data"),
+            size: 4,
+            is_dump: false,
+            node: NodeId(3),
+            at: Millis(0),
+        });
+        let nodes = Nodes {
+            profiles: [(NodeId(1), nodes::NodeProfile::default())].into(),
+            ..Nodes::default()
+        };
+        let commands = commands(&site(nodes, [(name(), app)].into()), &observed());
+        // Below feature level 12, a failover is a restore.
+        let (backup, node) = (Some(1), Some(NodeId(1)));
+        commands.contains(&data::BackupCommand::Restore { backup, node }.on(&name()))
+    };
+    assert!(fails_over(90_100), "a backup failed when the node was lost");
+    assert!(!fails_over(96_000), "the first failover failed");
 }
