@@ -16,7 +16,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that lacks no more than this has caught up. This many entries are always kept, however long they are and
-/// however full the disk is. The exception is the entries before a vacuum ([`crate::node::vacuum`]).
+/// however full the disk is. The exception is the entries before a vacuum (`node/vacuum.rs`).
 const NEAR_ENTRIES: u64 = 10_000;
 
 impl NodeCore {
