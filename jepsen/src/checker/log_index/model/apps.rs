@@ -106,6 +106,8 @@ impl Rolling {
                     Err(("instance-not-there", what))
                 }
             }
+            // The hook runs after its rollout has finished.
+            "post_deploy_hook_ran" => Ok(()),
             // Such as `scaled` and `pending`, which concern the app.
             _ if event["rollout"].is_null() => Ok(()),
             _ => self.step(kind, number(event, "rollout"), instance, event),
