@@ -27,7 +27,8 @@ impl Applier for LostTransactions {
                 None if owner == objects::IMPORTER => pass.now().since(begun) > IMPORT_MS,
                 None => true,
             };
-            if owner != status.node && is_lost {
+            // A paused or isolated leader hears from nobody, and its proposal would be forwarded to its successor.
+            if owner != status.node && is_lost && status.healthy {
                 let before = Revision(status.applied.0 + 1);
                 pass.propose(Command::Objects(objects::Command::Abandon { owner, before }))
                     .await?;

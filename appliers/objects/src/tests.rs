@@ -1,4 +1,5 @@
 use crate::{LostTransactions, Packs};
+use onward_node::ReadError;
 use onward_node::testing::{Alone, SingleNode};
 use onward_statemachine::objects::{self, Oid, Storage, Tid};
 use onward_statemachine::{Command, NodeId};
@@ -51,7 +52,10 @@ async fn the_transaction_of_a_node_that_is_no_member_is_aborted() {
         node.accept_json(&vote.replace("NODE", owner));
     }
     let open = || [1, 2].map(|owner| node.read(|view| objects::owned(view, NodeId(owner))).len());
-    assert_eq!(open(), [1, 1]);
+    node.fail_barriers(Some(ReadError::NoLeader));
+    node.run_once(&mut LostTransactions).await.unwrap();
+    assert_eq!(open(), [1, 1], "a leader without a quorum aborts nothing");
+    node.fail_barriers(None);
     node.run_once(&mut LostTransactions).await.unwrap();
     assert_eq!(open(), [1, 0]);
 }
