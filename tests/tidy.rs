@@ -67,35 +67,34 @@ fn sources(folder: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// The edges are those that ARCHITECTURE.md draws, as `from, from -> to, to`.
+/// ARCHITECTURE.md lists the layers from the top down, one line of directories each. A crate may depend on its own directory,
+/// and on those in lower lines.
 #[test]
-fn dependencies_point_one_way() {
+fn dependencies_point_down() {
     let page = std::fs::read_to_string("ARCHITECTURE.md").expect("readable");
-    let (_, section) = page
-        .split_once("Dependencies point one way")
-        .expect("the section");
+    let (_, section) = page.split_once("## Layers").expect("the section");
     let drawing = section.split("```").nth(1).expect("the drawing");
-    let edges: Vec<_> = drawing
-        .lines()
-        .filter_map(|line| line.split_once(" -> "))
-        .collect();
-    let has = |list: &str, folder: &str| {
-        list.split(", ").any(|name| {
-            name == folder
-                || name
-                    .strip_suffix('*')
-                    .is_some_and(|group| folder.starts_with(group))
-        })
+    let depth = |directory: &str| {
+        let has = |line: &str| line.split(' ').any(|word| word.strip_suffix('/') == Some(directory));
+        drawing.lines().position(has).expect(directory)
     };
-    for member in members() {
-        let from = if member == "." { "src" } else { &member };
-        let manifest = manifest(&member);
+    let top = |path: &str| path.split('/').next().unwrap_or_default().replace('.', "src");
+    let workspace = manifest(".");
+    for member in members().iter().filter(|member| !member.starts_with("tests/")) {
+        let manifest = manifest(member);
         let names = manifest["dependencies"].as_table().expect("a table").keys();
-        for to in names.filter_map(|name| Some(name.strip_prefix("onward-")?.replace('-', "/"))) {
-            assert!(
-                edges.iter().any(|edge| has(edge.0, from) && has(edge.1, &to)),
-                "{from} must not depend on {to}"
-            );
+        for name in names.filter(|name| name.starts_with("onward-")) {
+            let path = workspace["workspace"]["dependencies"][name]["path"].as_str();
+            let (from, to) = (top(member), top(path.expect("a path")));
+            let is_allowed = match (from.as_str(), to.as_str()) {
+                // The CLI compiles beside the server, and reaches it only through the API.
+                ("cli", to) => to == "libs",
+                // Everything else reaches the log through the interfaces of `node`.
+                (from, "raft") => ["raft", "src", "jepsen"].contains(&from),
+                ("api", "appliers") => false,
+                (from, to) => from == to || depth(from) < depth(to),
+            };
+            assert!(is_allowed, "{member} must not depend on {name}");
         }
     }
 }
@@ -153,7 +152,7 @@ fn the_core_imports_nothing_around_it() {
 #[test]
 fn appliers_and_servers_do_not_read_the_raft_role() {
     only_in(
-        &["node", "raft", "api", "cli", "bench", "jepsen"],
+        &["node/src", "raft", "api", "cli", "libs/client", "bench", "jepsen"],
         &["Role::Leader"],
     );
 }
@@ -161,7 +160,7 @@ fn appliers_and_servers_do_not_read_the_raft_role() {
 /// A runner must be able to run on a machine that has no replica.
 #[test]
 fn the_runner_neither_reads_state_nor_proposes() {
-    for (path, text) in sources("runner") {
+    for (path, text) in sources("apps/runner") {
         let code = text.lines().filter(|line| !line.trim_start().starts_with("//"));
         for word in code.flat_map(|line| line.split(|c: char| !c.is_alphanumeric())) {
             assert!(
@@ -183,8 +182,8 @@ const GIVEN_UP: &str = "Announced Asked Ballot Begun Compared Counted Explained 
 fn types_are_nouns_of_the_field() {
     // The client library has released these.
     let released = [
-        ("api/client/src/wire/zones/mod.rs", "Explained"),
-        ("api/client/src/wire/storages.rs", "Kept"),
+        ("libs/client/src/wire/zones/mod.rs", "Explained"),
+        ("libs/client/src/wire/storages.rs", "Kept"),
     ];
     for (path, text) in all_sources() {
         let words: Vec<_> = text.split(|c: char| !c.is_alphanumeric() && c != '_').collect();

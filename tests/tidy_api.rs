@@ -1,4 +1,4 @@
-//! The layers within `api/` and `api/client`. A module may use its own layer and the layers below it.
+//! The layers within `api/` and `libs/client`. A module may use its own layer and the layers below it.
 
 use crate::tidy::all_sources;
 
@@ -32,7 +32,7 @@ fn the_api_has_layers() {
 
 #[test]
 fn the_client_has_layers() {
-    check_layers("api/client/src", CLIENT);
+    check_layers("libs/client/src", CLIENT);
 }
 
 fn check_layers(root: &str, layers: &[&[&str]]) {

@@ -48,7 +48,7 @@ fn the_client_library_reference_is_current() {
     let mut current = BTreeSet::new();
     for (path, source) in all_sources() {
         let path = path.to_string_lossy();
-        if let Some((_, module)) = path.split_once("api/client/src/") {
+        if let Some((_, module)) = path.split_once("libs/client/src/") {
             // Methods belong to their type, in whichever file they are.
             let module = module
                 .strip_prefix("wire/")

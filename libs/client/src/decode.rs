@@ -4,7 +4,7 @@
 //! awaits a method of the client. An implementation of [`Decode`] is compiled once, in this crate.
 
 /// A type that is the whole body of a request, a response or a stream message.
-#[diagnostic::on_unimplemented(note = "add the type to a list in api/client/src/wire/decoders.rs")]
+#[diagnostic::on_unimplemented(note = "add the type to a list in libs/client/src/wire/decoders.rs")]
 pub trait Decode: Sized {
     /// Decodes one JSON document.
     fn decode(json: &[u8]) -> serde_json::Result<Self>;

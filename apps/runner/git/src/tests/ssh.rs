@@ -15,7 +15,7 @@ struct Server {
 impl Server {
     fn start(host_key: &Path, authorized_keys: &Path) -> Server {
         // Tests run in the folder of their crate.
-        let root = Path::new("../..");
+        let root = Path::new("../../..");
         let python = Command::new(root.join("scripts/install-test-servers"))
             .output()
             .unwrap();

@@ -5,7 +5,7 @@ use std::io::{self, BufRead, BufReader};
 use std::path::Path;
 
 const COMMON: &str = include_str!("../scripts/common.sh");
-const USERS: &str = include_str!("../../packaging/onward.sysusers");
+const USERS: &str = include_str!("../../../packaging/onward.sysusers");
 
 /// Quotes text as one word.
 pub fn quote(text: &str) -> String {
@@ -56,7 +56,7 @@ fn script(body: &str, unit: &str, setup: &str, variables: &[(&str, &str)], argum
 
 /// The user data of a machine that downloads the executable with the hash `sha256` from one of `servers`, and joins as an agent.
 pub fn agent(setup: &str, servers: &[String], sha256: &str, token: &str) -> String {
-    let unit = without_comments(include_str!("../../packaging/onward-agent.service"));
+    let unit = without_comments(include_str!("../../../packaging/onward-agent.service"));
     let servers = Vec::from_iter(servers.iter().map(|url| url.trim_end_matches('/')));
     let variables = [("token", token), ("sha256", sha256)];
     script(
@@ -70,7 +70,7 @@ pub fn agent(setup: &str, servers: &[String], sha256: &str, token: &str) -> Stri
 
 /// The script that sets up a server whose executable is installed. It prints the JSON output of `onward init`.
 pub fn server(setup: &str, init_arguments: &[&str]) -> String {
-    let unit = include_str!("../../packaging/onward.service").trim();
+    let unit = include_str!("../../../packaging/onward.service").trim();
     script(
         include_str!("../scripts/server.sh"),
         unit,
