@@ -75,7 +75,10 @@ fn dependencies_point_down() {
     let (_, section) = page.split_once("## Layers").expect("the section");
     let drawing = section.split("```").nth(1).expect("the drawing");
     let depth = |directory: &str| {
-        let has = |line: &str| line.split(' ').any(|word| word.strip_suffix('/') == Some(directory));
+        let has = |line: &str| {
+            line.split(' ')
+                .any(|word| word.strip_suffix('/') == Some(directory))
+        };
         drawing.lines().position(has).expect(directory)
     };
     let top = |path: &str| path.split('/').next().unwrap_or_default().replace('.', "src");
@@ -172,7 +175,7 @@ fn the_runner_neither_reads_state_nor_proposes() {
     }
 }
 
-/// Names that say what was done to a thing, and not what it is. ARCHITECTURE.md has the terms.
+/// Names that say what was done to a thing, and not what it is. `docs/contributing/code-index.md` has the terms.
 const GIVEN_UP: &str = "Announced Asked Ballot Begun Compared Counted Explained Found Given Happened Heard Held \
     Kept Known Looks Made Marked Needed News NotDone Noted Of Place Places Raised Said Seen \
     Sent Served Settled Shown Sight Speaks Standing Taken Told Tops Tried Voted Voter Wanted \

@@ -83,9 +83,9 @@ impl Target {
 async fn respond(
     app: &App,
     fresh: Fresh,
-    read: impl FnOnce(&AuthorizedView<'_>) -> Result<Vec<Target>, Fault> + Send,
+    read: impl FnOnce(&AuthorizedView<'_>) -> Result<Vec<Target>, Fault> + Send + 'static,
 ) -> Answer {
-    let targets = app.read(fresh, read).await?.value;
+    let targets = app.scan(fresh, read).await?.value;
     let json = serde_json::to_vec(&targets).expect("targets are maps with text keys");
     Ok(document(StatusCode::OK, "application/json", json.into()))
 }
@@ -98,7 +98,7 @@ impl Which {
 
 /// Critical instances are listed too, so that Prometheus reports them as down.
 async fn services(app: App, Params(which): Params<Which>) -> Answer {
-    respond(&app, which.fresh, |view| {
+    respond(&app, which.fresh, move |view| {
         let all = catalog::all(view, None, usize::MAX)?.items.into_iter();
         let targets = all
             .filter(|(id, _)| which.includes(view, Kind::Service, &id.service))
@@ -127,7 +127,7 @@ async fn services(app: App, Params(which): Params<Which>) -> Answer {
 }
 
 async fn apps(app: App, Params(which): Params<Which>) -> Answer {
-    respond(&app, which.fresh, |view| {
+    respond(&app, which.fresh, move |view| {
         let agents = agents::list(view)?;
         let mut targets = Vec::new();
         for (name, serving) in instances::serving_page(view, None, usize::MAX)?.items {
@@ -154,7 +154,7 @@ async fn machines(app: App, Params(which): Params<WhichMachines>) -> Answer {
     });
     let port =
         port.ok_or_else(|| QUERY_INVALID.because("query parameter `port` must be between 1 and 65535"))?;
-    respond(&app, which.fresh, |view| {
+    respond(&app, which.fresh, move |view| {
         let mut targets = Vec::new();
         for machine in registry::list(view, &Default::default(), None, usize::MAX)?.items {
             let is_listed = machine.status.state != registry::State::Retired

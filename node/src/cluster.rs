@@ -1,3 +1,4 @@
+use crate::alarms::{ClusterAlarm, ServerAlarm};
 use crate::membership::{Activation, ChangeRefusal};
 use crate::{BoxFuture, Change, ChangeError, Changed, Metric, UnderWay};
 use onward_statemachine::{Millis, NodeId, Revision};
@@ -100,8 +101,8 @@ pub struct ClusterStatus {
     pub oldest: Revision,
     /// The size of the events that are kept; `None` below the feature level that counts it.
     pub journal_bytes: Option<u64>,
-    /// Problems that an operator has to fix, as text, the worst first.
-    pub alarms: Vec<String>,
+    /// Problems that an operator has to fix, the worst first.
+    pub alarms: Vec<ClusterAlarm>,
     /// Information for an operator that is not a problem.
     pub notes: Vec<String>,
     /// The feature level that is in force, as of the last applied entry.
@@ -131,7 +132,7 @@ pub trait Cluster: Send + Sync + 'static {
     fn change(&self, change: Change, deadline_ms: u64) -> BoxFuture<'_, Result<Changed, ChangeError>>;
 
     /// The alarm for damage in this node's database. Unlike the alarms in the status, only this node knows it.
-    fn damage_alarm(&self) -> Option<String> {
+    fn damage_alarm(&self) -> Option<ServerAlarm> {
         None
     }
 

@@ -2,12 +2,14 @@
 //! servers and the appliers implement these interfaces and use them to call each other.
 
 mod agents;
+pub mod alarms;
 pub mod applier;
 mod apps;
 mod backups;
 mod cluster;
 mod commands;
 mod controllers;
+mod differences;
 mod error;
 mod files;
 mod inventory;
@@ -39,6 +41,7 @@ pub use commands::{
     AppCommand, CommandEvent, CommandInput, CommandOutput, Commands, Input, RunningCommand, Terminal, Within,
 };
 pub use controllers::{Controllers, Hardware, Sensor};
+pub use differences::differences;
 pub use error::CallError;
 pub use files::{FilePieces, FileStore, Files, FilesError, OffloadStatus, Replicated, Upload, UploadHeader};
 pub use inventory::{InventorySource, SyncChange, SyncPlan};

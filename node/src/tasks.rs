@@ -1,5 +1,6 @@
 //! The servers and loops of a node: each reports its state, which an operator can query.
 
+use crate::alarms::Alarm;
 use crate::{Address, Live};
 use std::fmt::Display;
 use std::net::SocketAddr;
@@ -8,9 +9,8 @@ use std::time::{Duration, Instant};
 
 /// The longest description of an error that is kept, in characters.
 const ERROR_CHARS_MAX: usize = 500;
-/// The maximum number of a task's alarms that are kept, and that a summary lists.
+/// The maximum number of a task's alarms that are kept.
 const ALARMS_MAX: usize = 500;
-const BRIEF_ALARMS_MAX: usize = 3;
 const REPEAT_AFTER: Duration = Duration::from_secs(60);
 
 /// All servers and loops of a node.
@@ -39,10 +39,7 @@ struct Now {
     error: Option<(String, Instant)>,
     /// When an error last counted as new.
     news_at: Option<Instant>,
-    topic: &'static str,
-    alarms: Vec<String>,
-    /// Includes those beyond `ALARMS_MAX`.
-    alarm_count: usize,
+    alarms: Vec<Alarm>,
 }
 
 /// The status of a server or loop.
@@ -85,9 +82,7 @@ impl Tasks {
             since: (self.clock)(),
             error: None,
             news_at: None,
-            topic: "",
             alarms: Vec::new(),
-            alarm_count: 0,
         };
         let task = Arc::new(Shared {
             name,
@@ -109,35 +104,9 @@ impl Tasks {
             .collect()
     }
 
-    /// The topic and the text of the first few alarms of each task.
-    pub fn alarms(&self) -> Vec<(&'static str, String)> {
-        self.first_alarms(BRIEF_ALARMS_MAX)
-    }
-
-    pub fn all_alarms(&self) -> Vec<(&'static str, String)> {
-        self.first_alarms(ALARMS_MAX)
-    }
-
-    /// One more alarm counts those that a task has beyond `limit`.
-    fn first_alarms(&self, limit: usize) -> Vec<(&'static str, String)> {
-        let mut found = Vec::new();
-        for task in self.all().iter().filter_map(Weak::upgrade) {
-            let now = task.now();
-            found.extend(
-                now.alarms
-                    .iter()
-                    .take(limit)
-                    .map(|text| (now.topic, text.clone())),
-            );
-            if now.alarm_count > limit {
-                let more = now.alarm_count - limit;
-                found.push((
-                    now.topic,
-                    format!("{more} more similar alarms; see `onward alarm list`"),
-                ));
-            }
-        }
-        found
+    pub fn alarms(&self) -> Vec<Alarm> {
+        let tasks = Vec::from_iter(self.all().iter().filter_map(Weak::upgrade));
+        tasks.iter().flat_map(|task| task.now().alarms.clone()).collect()
     }
 
     fn all(&self) -> MutexGuard<'_, Vec<Weak<Shared>>> {
@@ -151,12 +120,18 @@ impl Task {
         self.0.set(state.as_ref());
     }
 
-    /// Replaces the task's alarms, which `onward status` shows under `topic`; of many, the first few.
-    pub fn set_alarms(&self, topic: &'static str, texts: impl ExactSizeIterator<Item = String>) {
-        let mut now = self.0.now();
-        now.topic = topic;
-        now.alarm_count = texts.len();
-        now.alarms = texts.take(ALARMS_MAX).collect();
+    /// Replaces the task's alarms. One more alarm counts those beyond the limit.
+    pub fn set_alarms(&self, alarms: impl IntoIterator<Item: Into<Alarm>>) {
+        let mut alarms = Vec::from_iter(alarms.into_iter().map(Into::<Alarm>::into));
+        if let Some(first_dropped) = alarms.get(ALARMS_MAX) {
+            let more = Alarm::More {
+                topic: first_dropped.describe().topic,
+                count: alarms.len() - ALARMS_MAX,
+            };
+            alarms.truncate(ALARMS_MAX);
+            alarms.push(more);
+        }
+        self.0.now().alarms = alarms;
     }
 
     /// Records an error. The task's state stays.

@@ -1,6 +1,7 @@
-//! Tests that generate the CLI and settings pages in `docs/reference`. The pages that need a running server are
+//! Tests that generate the alarm, CLI and settings pages in `docs/reference`. The pages that need a running server are
 //! generated in `tests/manual`.
 
+mod alarms;
 mod cli;
 mod page;
 mod settings;

@@ -304,6 +304,7 @@ impl Bound {
             app_metrics: Some(app_metrics),
             channel_tester: Some(node.channel_tester()),
             alarms_seen: onward_node::FirstSeen::default(),
+            census: onward_api::SharedCensus::default(),
             images: Some(apps.images()),
             kubernetes: Some(apps.kubernetes()),
             agents,
@@ -512,7 +513,7 @@ impl Node {
         self.drive(power::Orders::new(controllers.clone()));
         self.follow(
             |config| Some(config.bmc.accounts_secret.clone()),
-            |accounts_secret, context| applier::drive(power::Retirement { accounts_secret }, context),
+            |accounts_secret, context| applier::drive(power::Retirement::new(accounts_secret), context),
         );
         let controllers = controllers.clone();
         self.follow(

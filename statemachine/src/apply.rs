@@ -9,7 +9,7 @@ use crate::deployments::instances;
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
-use crate::{recovery, secrets, teams};
+use crate::{follow_up, recovery, secrets, teams};
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -166,23 +166,26 @@ pub fn replay(txn: &mut Txn<'_>, revision: Revision, record: &journal::Record) -
 /// Decides and evolves `command`; a refusal leaves `txn` as it was.
 fn execute(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     let claims = authorize(txn, ctx, command).map_err(|stop| stop.map(Refusal::Access))?;
-    if !claims.is_empty() || (may_affect_teams(command) && teams::any(txn)?) {
+    if !claims.is_empty() || (may_affect_teams(txn, command)? && teams::any(txn)?) {
         return run_for_teams(txn, ctx, command, claims);
     }
     run(txn, ctx, command)
 }
 
-fn may_affect_teams(command: &Command) -> bool {
+fn may_affect_teams(view: &dyn View, command: &Command) -> Result<bool, Fault> {
     match command {
-        Command::Batch(parts) => parts.iter().any(may_affect_teams),
-        _ => matches!(
+        Command::Batch(parts) => parts
+            .iter()
+            .try_fold(false, |found, part| Ok(found || may_affect_teams(view, part)?)),
+        Command::Instances(instances::Command::Rollback { .. }) => follow_up::is_enabled(view),
+        _ => Ok(matches!(
             command,
             Command::Apps(_)
                 | Command::Addons(_)
                 | Command::Files(_)
                 | Command::Releases(_)
                 | Command::Secrets(secrets::Command::Put { .. })
-        ),
+        )),
     }
 }
 
@@ -250,13 +253,19 @@ fn run(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, R
     })
 }
 
-/// Runs one command: decide on the current state, then evolve event by event.
+/// Runs one command and its follow-up: decide on the current state, then evolve event by event.
 fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     if let Some(refusal) = recovery::check_command(txn, command)? {
         return Err(Stop::Refuse(Refusal::Recovery(refusal)));
     }
-    let accepted = decide(txn, ctx, command)?;
+    let mut accepted = decide(txn, ctx, command)?;
+    let follow_up = follow_up::of(txn, command)?;
     evolve_all(txn, ctx, &accepted.events)?;
+    match follow_up.map(|command| step(txn, ctx, &command)) {
+        Some(Ok(more)) => accepted.events.extend(more.events),
+        Some(Err(Stop::Fault(fault))) => return Err(Stop::Fault(fault)),
+        Some(Err(Stop::Refuse(_))) | None => {}
+    }
     Ok(accepted)
 }
 

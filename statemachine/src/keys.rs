@@ -331,6 +331,14 @@ pub const COMMITS: u8 = 0x92;
 pub const PULL_REQUESTS: u8 = 0xb0;
 /// The data directories of apps, by app.
 pub const APP_DIRECTORIES: u8 = 0x93;
+/// The add-ons whose apps are rolled out once they are ready, by (app, kind).
+pub const ADDON_DEPLOYS: u8 = 0x94;
+/// The size of all secrets, one row.
+pub const SECRET_BYTES: u8 = 0x95;
+/// The ports that apps publish, by (port, app).
+pub const PUBLISHED_PORTS: u8 = 0x96;
+/// The routes of active replicas, by (host, app, path).
+pub const SERVED_ROUTES: u8 = 0x97;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

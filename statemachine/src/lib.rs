@@ -14,8 +14,8 @@
 //! node and is never a command's result.
 //!
 //! # Compatibility
-//! - Log types (commands, events, refusals and replies) and rows are encoded by [`codec`] and are append-only: add
-//!   variants and fields at the end, and never reorder them. The texts stored in them are frozen too; see [`wording`].
+//! - Log types (commands, events, refusals and replies) and rows are encoded by [`codec`] and may only gain variants,
+//!   at the end. A new field would make old rows unreadable. The texts stored in them are frozen too; see [`wording`].
 //! - Other crates read rows through each area's queries. Only this crate writes rows, through `table::Table`.
 //! - HTTP API types are defined in `api/` and are never written to the log.
 
@@ -32,6 +32,7 @@ mod dispatch;
 pub mod dns;
 pub mod dump;
 pub mod files;
+mod follow_up;
 pub mod keys;
 mod log;
 pub mod machines;
@@ -47,13 +48,14 @@ pub mod testing;
 pub mod upgrades;
 
 pub use crate::areas::{Command, Event, Refusal, Reply};
+pub use crate::compat::wording;
 pub use crate::core::{
     Actor, Changes, CommandId, DiskEffect, Fault, Generation, MemoryStore, Millis, NameError, NodeId, Order,
     Page, Revision, Span, Stop, Txn, ValueVisitor, View, Visit, check_label, check_label_key,
-    check_label_value, check_length, codec, every, mutant, wording,
+    check_label_value, check_length, codec, every, mutant,
 };
 pub use crate::log::{
-    Envelope, Outcome, backup_checksum, history, idempotency, journal, membership, replica_hash, retention,
-    standby, system,
+    Cursor, Envelope, Outcome, backup_checksum, history, idempotency, journal, membership, replica_hash,
+    retention, standby, system,
 };
 pub use onward_formats::backup;

@@ -170,7 +170,7 @@ fn a_repository_is_polled_and_told_how_its_commits_fare() {
     std::os::unix::fs::symlink(clone.path(), server.path().join("shop")).expect("a link");
     let mut python = Command::new("python3");
     python
-        .args(["-c", include_str!("../../runner/git/src/tests/server.py")])
+        .args(["-c", include_str!("../../apps/runner/git/src/tests/server.py")])
         .arg(server.path())
         .arg("both.pem");
     let mut python = python

@@ -1,5 +1,6 @@
 //! The alarms for DNSSEC, TSIG and Tang keys that a thief can still derive after the cluster's keys were renewed.
 
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::dns::zones;
 use onward_statemachine::secrets::seeds;
 use onward_statemachine::{Fault, View, access, every};
@@ -8,7 +9,7 @@ use onward_statemachine::{Fault, View, access, every};
 const PAGE: usize = 1000;
 
 /// An alarm for each zone and TSIG key that has to be replaced.
-pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
+pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<SiteAlarm>, Fault> {
     let mut alarms = Vec::new();
     if access::last_key_renewal(view)?.is_none() {
         return Ok(alarms);
@@ -19,29 +20,23 @@ pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
         if let Some(oldest) = keys.map(zones::SigningKey::generation).min()
             && seeds::DNS.is_exposed(view, oldest)?
         {
-            alarms.push(format!(
-                "zone `{name}` has a DNSSEC key that may have been stolen with the cluster's earlier keys; \
-                 complete a key rollover with `onward dns zone rollover {name}`"
-            ));
+            alarms.push(SiteAlarm::DnssecKeyExposed {
+                zone: name.to_string(),
+            });
         }
     }
     for key in every(|after| zones::keys(view, after, PAGE)) {
         let (name, key) = key?;
         if key.secret.is_none() && seeds::DNS.is_exposed(view, key.generation(view)?)? {
-            alarms.push(format!(
-                "TSIG key `{name}` may have been stolen with the cluster's earlier keys; run `onward dns key \
-                 remove {name}`, then create the key again"
-            ));
+            alarms.push(SiteAlarm::TsigKeyExposed {
+                key: name.to_string(),
+            });
         }
     }
     Ok(alarms)
 }
 
-pub(crate) fn tang_alarm(view: &dyn View) -> Result<Option<String>, Fault> {
+pub(crate) fn tang_alarm(view: &dyn View) -> Result<Option<SiteAlarm>, Fault> {
     let is_exposed = seeds::TANG.is_exposed(view, seeds::TANG.newest(view)?)?;
-    Ok(is_exposed.then(|| {
-        "the Tang keys of all machines may have been stolen with the cluster's earlier keys; run `onward machine \
-         rotate-disk-keys`, then bind the encrypted disks again"
-            .to_owned()
-    }))
+    Ok(is_exposed.then_some(SiteAlarm::TangKeysExposed {}))
 }

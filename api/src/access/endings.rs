@@ -1,7 +1,8 @@
 //! The alarm for tokens that expire while in use.
 
 use crate::server::access::Kind;
-use crate::server::app::App;
+use onward_access::AuthorizedView;
+use onward_node::alarms::ServerAlarm;
 use onward_statemachine::access::{self, Token};
 use onward_statemachine::{Fault, Millis, Span, View, every, journal};
 
@@ -16,41 +17,18 @@ const IN_USE_MS: u64 = 7 * DAY_MS;
 /// The number of tokens read at a time.
 const PAGE: usize = 1000;
 
-/// The alarm for expiring tokens that the caller may see, with the remedy.
-pub(crate) fn alarm(app: &App) -> Option<String> {
-    let now = app.dependencies.proposer.now();
-    let visible = app
-        .session
-        .look(|view| expiring(view, now, |name| view.may_read(Kind::Token, name.as_bytes())));
-    visible.ok().flatten()
-}
-
-/// The same alarm whoever asks, for metrics: they count it and name no token.
-pub(crate) fn alarm_for_all_tokens(app: &App) -> Option<String> {
-    let now = app.dependencies.proposer.now();
-    app.dependencies.reader.read(|view| expiring(view, now, |_| true))
-}
-
-fn expiring(
-    view: &dyn View,
-    now: Millis,
-    is_visible: impl Fn(&str) -> bool,
-) -> Result<Option<String>, Fault> {
-    let mut ending = Vec::new();
+/// The alarm for the expiring tokens that the caller may see.
+pub(crate) fn alarm(view: &AuthorizedView<'_>, now: Millis) -> Result<Option<ServerAlarm>, Fault> {
+    let mut tokens = Vec::new();
     for token in every(|after| access::tokens(view, after, PAGE)) {
         let (name, token) = token?;
-        if is_visible(&name)
+        if view.may_read(Kind::Token, name.as_bytes())
             && let Some(when) = ending_of(view, now, &name, &token)?
         {
-            ending.push(format!("`{name}` {when}"));
+            tokens.push((name, when));
         }
     }
-    Ok((!ending.is_empty()).then(|| {
-        format!(
-            "tokens in use have expired or expire soon: {}; create new ones with `onward token create`",
-            ending.join(", ")
-        )
-    }))
+    Ok((!tokens.is_empty()).then_some(ServerAlarm::TokensExpiring { tokens }))
 }
 
 /// When a token expires or expired, as text, if its users will notice.

@@ -65,8 +65,10 @@ fn commit(vault: &Vault, view: &dyn View) -> Result<(Command, String), VaultErro
 
 fn warnings(view: &dyn View, now: Millis) -> Result<Vec<String>, Fault> {
     let mut warnings = agents::warnings_of_renewal(view)?;
-    warnings.extend(derived_keys::dns_alarms(view)?);
-    warnings.extend(derived_keys::tang_alarm(view)?);
+    let exposed = derived_keys::dns_alarms(view)?
+        .into_iter()
+        .chain(derived_keys::tang_alarm(view)?);
+    warnings.extend(exposed.map(|alarm| alarm.to_string()));
     if access::last_key_renewal(view)?.is_none() {
         warnings.push(format!(
             "below feature level {LINEAGE_FEATURE_LEVEL}, open invitations stay valid (there are {}), and DNSSEC, TSIG \

@@ -27,11 +27,11 @@ impl TryConvertFrom<Spec> for alarms::Spec {
                 format!("unknown topic `{topic}`: expected any of {}", topics()),
             ));
         }
-        if spec.team.is_some() && !spec.topics.is_empty() && !spec.topics.iter().any(|topic| topic == "apps")
-        {
+        let is_of_teams = |topic: &String| ["apps", "certificates"].contains(&topic.as_str());
+        if spec.team.is_some() && !spec.topics.is_empty() && !spec.topics.iter().any(is_of_teams) {
             return Err(Invalid::new(
                 "topics",
-                "a team's channel receives only notifications about apps, so it must include `apps`",
+                "a team's channel receives only notifications about its apps, so it must include `apps` or `certificates`",
             ));
         }
         Ok(alarms::Spec {

@@ -2,8 +2,6 @@
 
 pub(crate) mod channels;
 mod convert;
-pub(crate) mod finding;
-pub(crate) mod fixes;
 mod routes;
 mod silences;
 pub(crate) mod survey;

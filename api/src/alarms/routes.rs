@@ -1,19 +1,22 @@
 //! `/v1/alarms`.
 
-use super::survey::{Live, Surveyed, survey};
-use super::{channels, finding, fixes, silences};
+use super::survey::{Surveyed, survey};
+use super::{channels, silences};
 use crate::convert::{Convert, time};
-use crate::server::alarm_access::{shows_alarm, shows_silence};
+use crate::server::alarm_access::{kind_of, shows_alarm, shows_recorded, shows_silence};
 use crate::server::answer::Answer;
 use crate::server::app::{App, LIST_LIMIT_DEFAULT, LIST_LIMIT_MAX};
+use crate::server::cursor::List as Cursors;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::request::{Fresh, Params};
 use crate::server::routes::Routes;
-use crate::wire::alarms::{Alarm, Alarms, Severity};
+use crate::wire::alarms::{Alarm, Alarms, Fix, Severity};
 use crate::wire::summary::TOPICS;
-use onward_statemachine::{alarms, system};
-use std::cmp::Reverse;
+use onward_node::alarms::{Action, OTHER, Page};
+use onward_statemachine::alarms;
+
+const ALARMS: Cursors = Cursors("alarms");
 
 endpoints! {
     tag "alarms", and other_routes;
@@ -33,6 +36,8 @@ query! {
         target: Option<String>,
         /// Maximum number of alarms, up to 5000. Defaults to 500.
         limit: Option<u64>,
+        /// The `next` value of the previous page.
+        cursor: Option<String>,
         fresh: Fresh,
     }
 }
@@ -42,28 +47,23 @@ async fn list(
     Params(Which {
         target,
         limit,
+        cursor,
         mut fresh,
     }): Params<Which>,
 ) -> Answer {
-    let is_past = fresh.at.is_some();
+    let after = ALARMS.text(cursor.as_deref())?;
+    let limit = limit.map_or(LIST_LIMIT_DEFAULT, |limit| LIST_LIMIT_MAX.min(limit as usize));
     // A site without a quorum is when this is needed most.
-    fresh.local |= !is_past && !app.dependencies.cluster.status().healthy;
-    let live = if is_past {
-        Live::past()
-    } else {
-        Live::collect(&app).await
-    };
-    let present = app.dependencies.proposer.now();
-    let found = app.read(fresh, |view| {
-        let now = if is_past {
-            system::clock(view)?.now
-        } else {
-            present
-        };
+    fresh.local |= fresh.at.is_none() && !app.dependencies.cluster.status().healthy;
+    let found = survey(&app, fresh, move |view, now, all| {
         let silences = alarms::silences(view, now)?;
         let mut items = Vec::new();
-        for found in survey(view, now, live)? {
-            if found.alarm.matches(target.as_deref().unwrap_or("*")) && shows_alarm(view, &found.alarm) {
+        for found in all {
+            let is_visible = match &found.description {
+                Some(description) => shows_alarm(view, description),
+                None => shows_recorded(view, &found.alarm),
+            };
+            if is_visible && found.alarm.matches(target.as_deref().unwrap_or("*")) {
                 let silence = alarms::silence_of(&silences, &found.alarm);
                 let silence = silence.map(|(target, silence)| {
                     let mut silence = silence.clone();
@@ -78,20 +78,30 @@ async fn list(
                 });
             }
         }
-        Ok(items)
+        Ok(page(items, after.as_deref(), limit))
     });
-    let limit = limit.map_or(LIST_LIMIT_DEFAULT, |limit| LIST_LIMIT_MAX.min(limit as usize));
-    found.await?.map(|items| rank(items, limit)).answer()
+    found.await?.answer()
 }
 
-fn describe(Surveyed { alarm, action }: Surveyed) -> Alarm {
+fn describe(Surveyed { alarm, description }: Surveyed) -> Alarm {
+    let kind = description
+        .as_ref()
+        .map(|it| it.kind)
+        .or_else(|| kind_of(&alarm))
+        .unwrap_or(&OTHER);
+    let (command, action) = description.map_or((None, None), |it| (it.command, it.action));
     Alarm {
+        kind: kind.id.to_owned(),
         severity: alarm.severity.convert(),
         since: time(alarm.since),
-        page: fixes::page(&alarm).to_owned(),
-        manual: fixes::manual(&alarm),
-        command: finding::command(&alarm.text).map(str::to_owned),
-        fix: fixes::fix(&alarm, action),
+        page: alarm
+            .object
+            .as_deref()
+            .unwrap_or(console_page(&alarm.topic))
+            .to_owned(),
+        manual: format!("guides/{}", kind.manual),
+        command,
+        fix: fix(action, alarm.object.as_deref()),
         silence_target: alarm.object.clone().unwrap_or_else(|| alarm.topic.clone()),
         silence: None,
         id: alarm.id,
@@ -102,16 +112,62 @@ fn describe(Surveyed { alarm, action }: Surveyed) -> Alarm {
     }
 }
 
-fn rank(mut items: Vec<Alarm>, limit: usize) -> Alarms {
-    items.sort_by_cached_key(|alarm| {
-        let topic = TOPICS.iter().position(|topic| *topic == alarm.topic);
-        (alarm.silence.is_some(), Reverse(alarm.severity), topic)
-    });
+/// The console page that shows an alarm without an object.
+fn console_page(topic: &str) -> &str {
+    match topic {
+        "members" | "agents" => "nodes",
+        "dhcp" => "networks",
+        "zones" | "services" => "names",
+        "storages" | "files" => "objects",
+        topic if TOPICS.contains(&topic) => topic,
+        _ => "alarms",
+    }
+}
+
+fn fix(action: Option<Action>, object: Option<&str>) -> Fix {
+    let (action, title, page) = match action {
+        Some(Action {
+            name,
+            title,
+            page: Page::Named(page),
+        }) => (name, title, Some(page)),
+        Some(Action {
+            name,
+            title,
+            page: Page::OfObject,
+        }) => (name, title, object),
+        None => ("read_manual", "How to fix", None),
+    };
+    Fix {
+        action: action.to_owned(),
+        title: title.to_owned(),
+        page: page.map(str::to_owned),
+    }
+}
+
+/// Orders the list: critical alarms first and silenced ones last, then by topic and ID.
+fn position(alarm: &Alarm) -> String {
+    let topic = TOPICS
+        .iter()
+        .position(|topic| *topic == alarm.topic)
+        .unwrap_or(TOPICS.len());
+    let (silenced, minor) = (
+        u8::from(alarm.silence.is_some()),
+        u8::from(alarm.severity < Severity::Critical),
+    );
+    format!("{silenced}{minor}{topic:02}{}", alarm.id)
+}
+
+fn page(mut items: Vec<Alarm>, after: Option<&str>, limit: usize) -> Alarms {
+    items.sort_by_cached_key(position);
     let total = items.len();
     let unsilenced = items.partition_point(|alarm| alarm.silence.is_none());
     let critical = items[..unsilenced].partition_point(|alarm| alarm.severity == Severity::Critical);
-    items.truncate(limit);
+    let listed = items.partition_point(|alarm| Some(position(alarm).as_str()) <= after);
+    let items = Vec::from_iter(items.into_iter().skip(listed).take(limit));
+    let last = items.last().filter(|_| listed + items.len() < total);
     Alarms {
+        next: last.map(|alarm| ALARMS.cursor(position(alarm).as_bytes())),
         items,
         total: total as u64,
         critical: critical as u64,

@@ -1,6 +1,6 @@
 //! `/v1/silences`.
 
-use super::{convert, finding};
+use super::convert;
 use crate::convert::ConvertFrom;
 use crate::server::alarm_access::shows_silence;
 use crate::server::answer::{Answer, page};
@@ -11,6 +11,7 @@ use crate::server::request::{Call, Json, Params, Path};
 use crate::wire::Invalid;
 use crate::wire::alarms::{NewSilence, Silence};
 use crate::wire::summary::TOPICS;
+use onward_node::alarms::ObjectKind;
 use onward_statemachine::alarms::{self, Command};
 use onward_statemachine::{Command as AnyCommand, system};
 
@@ -48,9 +49,9 @@ async fn list(app: App, Params(List { fresh, .. }): Params<List>) -> Answer {
 
 /// A mistyped target would silence nothing.
 fn check_target(target: &str) -> Result<(), Invalid> {
-    let kinds = finding::kinds();
+    let kinds = ObjectKind::NAMES;
     let is_object = |(kind, name): (&str, &str)| {
-        kinds.contains(kind) && !name.is_empty() && !name.trim_end_matches('*').contains('*')
+        kinds.contains(&kind) && !name.is_empty() && !name.trim_end_matches('*').contains('*')
     };
     if target == "*" || TOPICS.contains(&target) || target.split_once('/').is_some_and(is_object) {
         return Ok(());
@@ -59,7 +60,7 @@ fn check_target(target: &str) -> Result<(), Invalid> {
         "`{}` is not `*`, a topic ({}) or an object of the form KIND/NAME or KIND/PREFIX* (kinds: {})",
         target.escape_debug(),
         convert::topics(),
-        Vec::from_iter(kinds).join(", ")
+        kinds.join(", ")
     );
     Err(Invalid::new("target", reason))
 }

@@ -1,177 +1,204 @@
 //! Collects the alarms of the state and of all servers into one list with distinct IDs.
 
-use super::finding::{self, Finding};
-use super::fixes::Action;
 use crate::access::endings;
-use crate::server::app::{App, Dependencies};
-use crate::summary::{self, Reports};
-use onward_node::{BoxFuture, FirstSeen, Member};
-use onward_statemachine::alarms::{self, Alarm, Severity};
+use crate::server::alarm_access::kind_of;
+use crate::server::answer::ReadResult;
+use crate::server::app::App;
+use crate::server::problem::Problem;
+use crate::server::request::Fresh;
+use crate::summary::{self, Count, Reports};
+use onward_access::AuthorizedView;
+use onward_node::alarms::{ClusterAlarm, Description, ObjectKind};
+use onward_node::{BoxFuture, FirstSeen};
+use onward_statemachine::alarms::{self, Alarm};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Fault, Millis, NodeId, View, teams};
 use std::collections::{BTreeMap, BTreeSet};
 
-const UNRESPONSIVE: &str = "unresponsive";
-
 pub(super) struct Surveyed {
     pub alarm: Alarm,
-    pub action: Option<Action>,
+    /// `None` if only the log has the alarm.
+    pub description: Option<Description>,
 }
 
 /// The alarms that only running servers know.
-#[derive(Default)]
-pub(super) struct Live {
-    findings: Vec<(Option<NodeId>, Finding)>,
-    members: Vec<Member>,
+struct Live {
+    alarms: Vec<(Option<NodeId>, Description)>,
     unresponsive: Vec<NodeId>,
     first_seen: FirstSeen,
-    is_past: bool,
 }
 
 impl Live {
-    /// Of the past, only the recorded alarms are known.
-    pub(super) fn past() -> Live {
-        Live {
-            is_past: true,
-            ..Live::default()
-        }
-    }
-
-    pub(super) async fn collect(app: &App) -> Live {
-        let reports = Reports::collect(app).await;
-        let mut findings = Vec::new();
-        for (node, alarm) in reports.alarms() {
-            let mut found = Finding::new(&alarm.topic, Severity::Warning, alarm.text);
-            let mut node = Some(NodeId(node));
-            if alarm.topic == "members" {
-                found.severity = Severity::Critical;
-                if found.text.starts_with("no quorum") {
-                    // The notification comes from each server, so it names that server.
-                    found.object = node.map(|node| format!("node/{node}"));
-                    found.problem = Some("quorum".to_owned());
-                } else if found.text.contains(" has not responded for ") {
-                    found.problem = Some(UNRESPONSIVE.to_owned());
-                }
-                // Whichever server leads knows these.
-                node = None;
-            } else if alarm.topic == "backups" {
-                found.severity = Severity::Critical;
-                found.problem = Some("schedule".to_owned());
-                found.action = Some(Action::EDIT_SCHEDULE);
-            }
-            findings.push((node, found));
-        }
-        let status = app.dependencies.cluster.status();
+    fn of(app: &App, reports: &Reports) -> Live {
+        // Whichever server leads knows the alarms about members.
+        let held_by =
+            |(node, alarm): (NodeId, Description)| ((alarm.topic != "members").then_some(node), alarm);
+        let mut alarms = Vec::from_iter(reports.alarms().into_iter().map(held_by));
+        let unresponsive = Vec::from_iter(reports.unresponsive.iter().copied().map(NodeId));
+        let cluster = &app.dependencies.cluster;
         // Normally the leader reports these servers.
-        if !status.healthy && !app.dependencies.cluster.is_observer() {
-            for node in &reports.unresponsive {
-                let mut found = Finding::new(
-                    "members",
-                    Severity::Critical,
-                    format!("node {node} is not responding"),
-                );
-                found.problem = Some(UNRESPONSIVE.to_owned());
-                if findings.iter().all(|(_, other)| other.id() != found.id()) {
-                    findings.push((None, found));
+        if !cluster.status().healthy && !cluster.is_observer() {
+            for &node in &unresponsive {
+                let alarm = ClusterAlarm::Unresponsive { node, seconds: None }.describe();
+                if alarms.iter().all(|(_, other)| other.id() != alarm.id()) {
+                    alarms.push((None, alarm));
                 }
             }
         }
-        let tokens = endings::alarm_for_all_tokens(app);
-        findings.extend(tokens.map(|text| (None, Finding::new("access", Severity::Warning, text))));
         Live {
-            findings,
-            members: status.members,
-            unresponsive: reports.unresponsive.into_iter().map(NodeId).collect(),
+            alarms,
+            unresponsive,
             first_seen: app.dependencies.alarms_seen.clone(),
-            is_past: false,
         }
     }
 }
 
-/// The one team whose apps a text names. An alarm about several teams concerns only the site.
-fn team_of(view: &dyn View, text: &str) -> Result<Option<String>, Fault> {
-    let mut found = BTreeSet::new();
-    for (kind, name) in finding::quoted_objects(text) {
-        match kind {
-            "app" => found.insert(teams::team_of(view, &Name(name.to_owned()))?),
-            "team" => found.insert(name.to_owned()),
-            _ => continue,
-        };
+/// Calls `read` with all alarms, whether the caller may see them or not, and the time at which they were found.
+pub(super) async fn survey<T: Send + 'static>(
+    app: &App,
+    fresh: Fresh,
+    read: impl FnOnce(&AuthorizedView<'_>, Millis, Vec<Surveyed>) -> Result<T, Fault> + Send + 'static,
+) -> Result<ReadResult<T>, Problem> {
+    let live = Reports::as_of(app, fresh)
+        .await
+        .map(|reports| Live::of(app, &reports));
+    summary::count(app, fresh, move |view, count| {
+        read(view, count.now, merge(view, count, live)?)
+    })
+    .await
+}
+
+/// The one team that an alarm concerns. An alarm about several teams concerns only the site.
+fn team_of(view: &dyn View, alarm: &Description) -> Result<Option<String>, Fault> {
+    let mut found = BTreeSet::from_iter(alarm.object_of(ObjectKind::Team).map(str::to_owned));
+    for app in alarm
+        .apps()
+        .chain(alarm.affected.iter().map(|app| app.0.as_str()))
+    {
+        found.insert(teams::team_of(view, &Name(app.to_owned()))?);
     }
     Ok(found.pop_first().filter(|_| found.is_empty()))
 }
 
-pub(super) fn survey(view: &dyn View, now: Millis, live: Live) -> Result<Vec<Surveyed>, Fault> {
-    let (_, of_state) = summary::census(view, now, &live.members)?;
+/// `live` is `None` for the past.
+fn merge(view: &dyn View, count: Count<'_>, mut live: Option<Live>) -> Result<Vec<Surveyed>, Fault> {
+    let mut found = Vec::from_iter(count.alarms.into_iter().map(|alarm| (None, alarm)));
+    if let Some(live) = &mut live {
+        found.append(&mut live.alarms);
+        let tokens = endings::alarm(&AuthorizedView::whole(view), count.now)?;
+        found.extend(tokens.map(|alarm| (None, alarm.describe())));
+    }
     let mut all = BTreeMap::new();
-    let mut overflowing = BTreeSet::new();
-    for (node, found) in of_state
-        .into_iter()
-        .map(|found| (None, found))
-        .chain(live.findings)
-    {
-        if found.is_overflow() {
-            overflowing.insert(found.topic.clone());
-        }
-        let id = found.id();
+    for (node, description) in found {
+        let id = description.id();
         let alarm = Alarm {
-            since: live.first_seen.get(&id).unwrap_or(now),
+            since: live
+                .as_ref()
+                .and_then(|live| live.first_seen.get(&id))
+                .unwrap_or(count.now),
             id,
-            object: found.object,
-            team: team_of(view, &found.text)?,
-            topic: found.topic,
-            severity: found.severity,
-            text: found.text,
+            object: description.object.as_ref().map(ToString::to_string),
+            team: team_of(view, &description)?,
+            topic: description.topic.clone(),
+            severity: description.severity,
+            text: description.text.clone(),
             node,
         };
-        add(&mut all, alarm, found.action);
+        add(&mut all, alarm, description);
     }
-    for alarms::Active { alarm: recorded, .. } in alarms::active(view)? {
+    let recorded = Vec::from_iter(alarms::active(view)?.into_iter().map(|active| active.alarm));
+    adopt_ids(&mut all, &recorded);
+    for recorded in recorded {
         // An app has one trouble at a time, so a worse one hides that its last deploy failed.
         let is_hidden = recorded
             .id
             .strip_suffix(alarms::DEPLOY_PROBLEM)
             .is_some_and(|app| all.contains_key(&format!("{app}health")));
-        let is_unconfirmed = match recorded.node {
-            Some(node) => {
-                live.is_past || live.unresponsive.contains(&node) || overflowing.contains(&recorded.topic)
+        let is_unconfirmed = match (recorded.node, &live) {
+            (Some(node), Some(live)) => {
+                live.unresponsive.contains(&node) || all.contains_key(&format!("{}:more", recorded.topic))
             }
-            None => live.is_past && recorded.topic == "members",
+            (Some(_), None) => true,
+            (None, _) => live.is_none() && recorded.topic == "members",
         };
-        if (is_hidden || is_unconfirmed) && !all.contains_key(&recorded.id) {
-            add(&mut all, recorded.clone(), None);
-        }
         if let Some(found) = all.get_mut(&recorded.id) {
             found.alarm.since = recorded.since;
+        } else if is_hidden || is_unconfirmed {
+            all.insert(
+                recorded.id.clone(),
+                Surveyed {
+                    alarm: recorded,
+                    description: None,
+                },
+            );
         }
     }
     Ok(all.into_values().collect())
 }
 
 /// Alarms with the same ID become one, with a line for each.
-fn add(all: &mut BTreeMap<String, Surveyed>, alarm: Alarm, action: Option<Action>) {
-    if let Some(Surveyed { alarm: first, .. }) = all.get_mut(&alarm.id) {
-        if first.text.len() < alarms::TEXT_BYTES_MAX && first.team == alarm.team {
-            first.text = format!("{}\n{}", first.text, alarm.text);
+fn add(all: &mut BTreeMap<String, Surveyed>, alarm: Alarm, description: Description) {
+    let Some(first) = all.get_mut(&alarm.id) else {
+        all.insert(
+            alarm.id.clone(),
+            Surveyed {
+                alarm,
+                description: Some(description),
+            },
+        );
+        return;
+    };
+    first.alarm.severity = first.alarm.severity.max(alarm.severity);
+    if first.alarm.text.len() < alarms::TEXT_BYTES_MAX && first.alarm.team == alarm.team {
+        first.alarm.text = format!("{}\n{}", first.alarm.text, alarm.text);
+        if let Some(first) = &mut first.description {
+            first.named.extend(description.named);
         }
+    }
+}
+
+/// An alarm that 0.2 recorded keeps its ID while its object has an alarm of that topic. Otherwise, an upgrade would report every
+/// alarm as resolved and started again.
+fn adopt_ids(all: &mut BTreeMap<String, Surveyed>, recorded: &[Alarm]) {
+    let old = Vec::from_iter(recorded.iter().filter(|alarm| kind_of(alarm).is_none()));
+    if old.is_empty() {
         return;
     }
-    all.insert(alarm.id.clone(), Surveyed { alarm, action });
+    let ids = BTreeSet::from_iter(recorded.iter().map(|alarm| &alarm.id));
+    let mut unrecorded: BTreeMap<_, Vec<String>> = BTreeMap::new();
+    for Surveyed { alarm, .. } in all.values().filter(|found| !ids.contains(&found.alarm.id)) {
+        unrecorded
+            .entry((alarm.topic.clone(), alarm.object.clone()))
+            .or_default()
+            .push(alarm.id.clone());
+    }
+    for old in old {
+        let successor = unrecorded
+            .get_mut(&(old.topic.clone(), old.object.clone()))
+            .and_then(Vec::pop);
+        if let Some(mut found) = successor.and_then(|id| all.remove(&id)) {
+            found.alarm.id.clone_from(&old.id);
+            all.insert(old.id.clone(), found);
+        }
+    }
 }
 
 pub(crate) fn surveyor(app: App) -> impl Fn() -> BoxFuture<'static, Vec<Alarm>> {
     move || {
         let app = app.clone();
         Box::pin(async move {
-            let live = Live::collect(&app).await;
-            let Dependencies { reader, proposer, .. } = &app.dependencies;
-            let (reader, now) = (reader.clone(), proposer.now());
-            let read = tokio::task::spawn_blocking(move || reader.read(|view| survey(view, now, live)));
-            // The task fails only while the server shuts down. An empty list would end every alarm.
-            let Ok(found) = read.await else {
-                return std::future::pending().await;
+            let local = Fresh {
+                local: true,
+                ..Fresh::default()
             };
-            found.into_iter().map(|found| found.alarm).collect()
+            let alarms = survey(&app, local, |_, _, all| {
+                Ok(all.into_iter().map(|found| found.alarm).collect())
+            });
+            // This fails only while the server shuts down. An empty list would end every alarm.
+            match alarms.await {
+                Ok(found) => found.value,
+                Err(_) => std::future::pending().await,
+            }
         })
     }
 }

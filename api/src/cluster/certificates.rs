@@ -1,15 +1,19 @@
 //! The expiry of the certificates that this node's settings name.
 
 use crate::server::app::App;
+use onward_node::alarms::ServerAlarm;
 use onward_node::{Metric, Reading};
 
-pub(crate) fn alarms(app: &App) -> impl Iterator<Item = String> {
+pub(crate) fn alarms(app: &App) -> impl Iterator<Item = ServerAlarm> {
     let certificates = app.dependencies.certificates.iter();
     certificates.filter_map(|(setting, files)| {
         let status = files.status();
-        let file = status.file.display();
-        let alarm = status.alarm?;
-        Some(format!("certificate {file} ({setting}): {alarm}"))
+        Some(ServerAlarm::CertificateFile {
+            problem: status.alarm?,
+            file: status.file.display().to_string(),
+            setting: (*setting).to_owned(),
+            is_expired: status.left.is_some_and(|left| left.is_zero()),
+        })
     })
 }
 

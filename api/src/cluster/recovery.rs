@@ -10,6 +10,7 @@ use crate::server::request::{Call, Fresh, Json, Params};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::recovery::{PausedWork, Recovery, Selection, Status};
 use crate::wire::system::SystemEvent;
+use onward_node::alarms::ServerAlarm;
 use onward_statemachine::recovery::{self, Cause, Command, Event, Work, advances};
 use onward_statemachine::{
     Actor, Command as AnyCommand, Fault, Reply, Revision, View, apply, objects, system,
@@ -144,23 +145,13 @@ async fn decide(
 }
 
 /// The alarms about a drill and about paused work.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
-    let mut alarms = Vec::new();
-    if recovery::is_drill(view)? {
-        alarms.push(
-            "this cluster is a restore drill, and does not act on the site; to replace the original cluster \
-             with it, shut that down and run `onward recovery end-drill`"
-                .to_owned(),
-        );
-    }
+pub(crate) fn alarms(view: &dyn View) -> Result<Vec<ServerAlarm>, Fault> {
+    let drill = recovery::is_drill(view)?.then_some(ServerAlarm::Drill {});
     let count = recovery::paused(view)?.len();
-    if count > 0 {
-        alarms.push(format!(
-            "destructive work is paused after a restore (requests: {count}); list it with `onward recovery \
-             status`, and resume or cancel it"
-        ));
-    }
-    Ok(alarms)
+    Ok(drill
+        .into_iter()
+        .chain((count > 0).then_some(ServerAlarm::WorkPaused { count }))
+        .collect())
 }
 
 impl AffectedObjects for Event {

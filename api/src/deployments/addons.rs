@@ -7,7 +7,7 @@ use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{QUERY_INVALID, codes};
-use crate::server::request::{Call, Fresh, Params, Path};
+use crate::server::request::{Call, Fresh, OptionalParams, Params, Path};
 use crate::wire::addons::{Addon, AddonState, Addons};
 use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::addons::{self, Id, State};
@@ -42,7 +42,7 @@ endpoints! {
     /// List add-ons
     ADDON_LIST => list, Some(Read, App), query<ListAddons>, answer<Addons>;
     /// Create an add-on for an app, or repair it
-    ADDON_ADD => add, Named(Write, App), writes, done;
+    ADDON_ADD => add, Named(Write, App), writes, query<AddAddon>, done;
     /// Delete an add-on with its data and backups
     ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
 }
@@ -52,6 +52,13 @@ query! {
         /// List only the add-ons of this app.
         app: Option<String>,
         fresh: Fresh,
+    }
+}
+
+query! {
+    AddAddon {
+        /// Roll out the app once the add-on is ready, if the app has a release.
+        deploy: Option<bool>,
     }
 }
 
@@ -110,8 +117,8 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     if let Some(data) = data::get(view, name)? {
         is_up &= data.waiting_since.is_none();
         problem = super::data::critical(view, name, &data, &directories)?
-            .into_iter()
-            .next();
+            .first()
+            .map(ToString::to_string);
     }
     let trouble = instances::trouble(view, name, &app, &serving)?;
     if !is_up && problem.is_none() && trouble.is_none() {
@@ -134,6 +141,14 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     })
 }
 
+fn lacks_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    let Some(data) = data::get(view, app)? else {
+        return Ok(false);
+    };
+    let directories = data::directories(view, app)?;
+    Ok(data.waiting_since.is_some() || directories.problem().is_some())
+}
+
 fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Fault> {
     let service = row.service.as_ref();
     let service_app = match service {
@@ -147,7 +162,15 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         }
         _ => (None, None),
     };
+    let stuck = match (health.as_deref(), service) {
+        (Some("stopped"), _) => true,
+        (Some("down" | "degraded"), Some(service)) if !service.is_external() => {
+            lacks_data(view, &service.app)?
+        }
+        _ => false,
+    };
     Ok(Addon {
+        stuck,
         health,
         health_reason,
         app: id.app.0,
@@ -165,15 +188,23 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
     })
 }
 
-async fn add(app: App, Path((name, kind)): Path<(String, String)>, call: Call) -> Answer {
+async fn add(
+    app: App,
+    Path((name, kind)): Path<(String, String)>,
+    call: Call,
+    OptionalParams(AddAddon { deploy }): OptionalParams<AddAddon>,
+) -> Answer {
     let id = Id {
         app: Name(name),
         kind,
     };
     crate::secrets::routes::wait_for_first_key(&app).await;
-    app.propose(call, Command::Addons(addons::Command::Add { id }))
-        .await?
-        .answer()
+    let command = if deploy == Some(true) {
+        addons::Command::AddAndDeploy { id }
+    } else {
+        addons::Command::Add { id }
+    };
+    app.propose(call, Command::Addons(command)).await?.answer()
 }
 
 async fn remove(
@@ -201,6 +232,7 @@ impl ConvertFrom<addons::Event> for Event {
         let Id { app, kind } = event.id().clone();
         let (step, reason) = match event {
             addons::Event::Requested { .. } => ("requested", None),
+            addons::Event::DeployRequested { .. } => ("deploy_requested", None),
             addons::Event::Assigned { .. } => ("assigned", None),
             addons::Event::Ready { .. } => ("ready", None),
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),

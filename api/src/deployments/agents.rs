@@ -13,6 +13,7 @@ use crate::wire::latest::apps::Event;
 use crate::wire::nodes::{Agent, Invite, Invited, Roles};
 use onward_access::VOUCHED_FOR;
 use onward_node::Agents;
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::deployments::agents::{self, Command, Invitation, kubernetes};
 use onward_statemachine::deployments::nodes;
 use onward_statemachine::{Command as AnyCommand, Fault, NodeId, Reply, Span, View, access, secrets};
@@ -140,7 +141,7 @@ fn state(agent: &agents::Agent) -> &'static str {
 }
 
 /// The number of agents in each state, and an alarm for each lost one. A drained agent is expected to go down.
-pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<String>), Fault> {
+pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<SiteAlarm>), Fault> {
     let drained = nodes::drained(view)?;
     let renewal = access::last_key_renewal(view)?;
     let mut counts = BTreeMap::new();
@@ -152,23 +153,18 @@ pub(crate) fn census(view: &dyn View) -> Result<(BTreeMap<String, u64>, Vec<Stri
         if agent.lost_since.is_none() || drained.contains_key(&node) {
             continue;
         }
-        if kubernetes::get(view, node)?.is_some() {
-            alarms.push(format!(
-                "Kubernetes cluster `{0}` has not been used since the restore; run `onward kubernetes add {0}` again",
-                agent.name
-            ));
+        let name = agent.name;
+        alarms.push(if kubernetes::get(view, node)?.is_some() {
+            SiteAlarm::KubernetesDetached { name }
         } else if renewal.is_some_and(|renewal| agent.lost_since <= Some(renewal.at.plus(LOSS_NOTICED_MS))) {
-            alarms.push(format!(
-                "agent {node} ({}) is unreachable and may have missed the rotation of the cluster's keys; {}",
-                agent.name,
-                rejoining(node)
-            ));
+            SiteAlarm::AgentMissedRotation {
+                node,
+                name,
+                advice: rejoining(node),
+            }
         } else {
-            alarms.push(format!(
-                "agent {node} ({}) is unreachable; check the machine, or remove the agent with `onward node remove {node}`",
-                agent.name
-            ));
-        }
+            SiteAlarm::AgentLost { node, name }
+        });
     }
     Ok((counts, alarms))
 }

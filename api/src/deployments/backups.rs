@@ -19,7 +19,7 @@ use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
 };
-use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, View, files};
+use onward_statemachine::{Actor, Command, Millis, NodeId, files};
 
 fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Restoring> {
     let step = operation.map(|operation| match operation {
@@ -275,18 +275,4 @@ async fn import(app: App, Path(name): Path<String>, call: Call, Json(import): Js
 
 async fn move_to(app: App, Path(name): Path<String>, call: Call, Json(Move { node }): Json<Move>) -> Answer {
     propose(&app, call, name, BackupCommand::Move { node: NodeId(node) }).await
-}
-
-/// The apps whose last backup or restore failed.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
-    let alarm = |(app, backups): (Name, data::Backups)| {
-        let (_, reason) = backups.failure?;
-        let brief = reason.split("; its last output").next().unwrap_or_default();
-        let brief = brief.lines().next().unwrap_or_default();
-        let text = format!(
-            "app `{app}` has a data backup or restore problem: {brief}; see `onward app backups {app}`"
-        );
-        Some((app, text))
-    };
-    Ok(data::all_backups(view)?.into_iter().filter_map(alarm).collect())
 }

@@ -127,7 +127,7 @@ fn read(view: &AuthorizedView<'_>) -> Result<Nodes, Fault> {
 }
 
 async fn list(app: App, Params(params): Params<ReadParams>) -> Answer {
-    app.read(params.fresh, read).await?.answer()
+    app.scan(params.fresh, read).await?.answer()
 }
 
 async fn start(app: App, Path(node): Path<u64>, call: Call) -> Answer {

@@ -8,6 +8,7 @@ use crate::manifest::tried;
 use crate::server::app::App;
 use crate::server::problem::{Code, Problem};
 use onward_node::Member;
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::machines::ipam;
 use onward_statemachine::machines::registry::{self, LABEL_SERVER, Serial};
 use onward_statemachine::{Command, Fault, NodeId, View};
@@ -101,18 +102,14 @@ pub(crate) fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
 }
 
 /// An alarm for each machine that has the address of a server.
-pub(crate) fn alarms(view: &dyn View, members: &[Member]) -> Result<Vec<String>, Fault> {
-    let alarm = |Conflict {
-                     serial,
-                     address,
-                     node,
-                 }| {
-        Ok(format!(
-            "machine {} is assigned {address}, which server {node} already uses, so DHCP will not offer \
-             it: move the machine with `onward machine set {serial} --index NUMBER`, or run `onward \
-             machine label {serial} {LABEL_SERVER}=true` if it is that server",
-            describe(view, &serial)?
-        ))
+pub(crate) fn alarms(view: &dyn View, members: &[Member]) -> Result<Vec<SiteAlarm>, Fault> {
+    let alarm = |conflict: Conflict| {
+        Ok(SiteAlarm::ServerAddressTaken {
+            machine: describe(view, &conflict.serial)?,
+            serial: conflict.serial.0,
+            address: conflict.address,
+            node: conflict.node,
+        })
     };
     conflicts(view, members)?.into_iter().map(alarm).collect()
 }

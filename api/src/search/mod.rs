@@ -62,7 +62,8 @@ async fn search(app: App, Params(words): Params<Words>) -> Answer {
         )));
     }
     let limit = limit as usize;
-    let read = |view: &AuthorizedView<'_>| {
+    let text = text.to_owned();
+    let read = move |view: &AuthorizedView<'_>| {
         let mut search = Search {
             view,
             text: text.to_lowercase(),
@@ -70,8 +71,8 @@ async fn search(app: App, Params(words): Params<Words>) -> Answer {
         };
         search.machines()?;
         search.names()?;
-        search.leaves(Kind::Kv, next_key, text, limit)?;
-        search.leaves(Kind::File, next_file, text, limit)?;
+        search.leaves(Kind::Kv, next_key, &text, limit)?;
+        search.leaves(Kind::File, next_file, &text, limit)?;
         search.records(limit)?;
         search.infrastructure()?;
         search.found.sort_by_key(|(fit, _)| *fit);
@@ -85,7 +86,7 @@ async fn search(app: App, Params(words): Params<Words>) -> Answer {
                 .collect(),
         })
     };
-    app.read(words.fresh, read).await?.answer()
+    app.scan(words.fresh, read).await?.answer()
 }
 
 /// How well a name fits, the best first.

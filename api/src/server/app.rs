@@ -2,6 +2,7 @@
 
 use crate::server::access;
 use crate::server::answer::{Done, ReadResult};
+use crate::server::census::SharedCensus;
 use crate::server::lookup::Questions;
 use crate::server::members::Members;
 use crate::server::metrics::Metrics;
@@ -25,7 +26,9 @@ use onward_node::{
 use onward_servers_git::Repositories;
 use onward_statemachine::machines::netboot;
 use onward_statemachine::machines::registry::Machine;
-use onward_statemachine::{Command, Fault, Outcome, Reply, View, idempotency, journal, settings};
+use onward_statemachine::{
+    Command, Fault, Outcome, Refusal, Reply, Revision, View, idempotency, journal, settings,
+};
 use std::convert::Infallible;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -81,6 +84,7 @@ pub struct Dependencies {
     pub app_metrics: Option<Arc<super::app_metrics::AppMetrics>>,
     pub channel_tester: Option<Arc<dyn onward_node::ChannelTester>>,
     pub alarms_seen: onward_node::FirstSeen,
+    pub census: SharedCensus,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,
     /// The certificates for HTTPS, with the keys that seal them.
@@ -150,6 +154,7 @@ impl Dependencies {
             app_metrics: None,
             channel_tester: None,
             alarms_seen: onward_node::FirstSeen::default(),
+            census: SharedCensus::default(),
             repositories: None,
             https: None,
             files: None,
@@ -217,6 +222,8 @@ pub(crate) const LIST_LIMIT_DEFAULT: usize = 500;
 pub(crate) const LIST_LIMIT_MAX: usize = 5000;
 /// The bytes of values that one page of a list carries.
 pub(crate) const LIST_BYTES_MAX: usize = 4 << 20;
+/// The scans that run at a time.
+const SCANS_MAX: usize = 4;
 
 /// The context of a handler, in the name of the caller.
 #[derive(Clone)]
@@ -229,6 +236,8 @@ pub(crate) struct App {
 
 /// Checks the commands of one proposal by rules of areas that the state machine does not know.
 pub(crate) type Rules = fn(&App, &[Command]) -> Result<(), Problem>;
+
+type Refused = fn(Revision, &Refusal) -> Problem;
 
 type ErasedRead<'a> = Box<dyn FnOnce(&AuthorizedView<'_>) -> Result<(), Fault> + Send + 'a>;
 
@@ -243,6 +252,7 @@ pub(crate) struct Inner {
     pub(crate) git: onward_servers_git::Server,
     rules: Rules,
     streams: Arc<Semaphore>,
+    scans: Arc<Semaphore>,
 }
 
 impl std::ops::Deref for App {
@@ -294,6 +304,7 @@ impl App {
                 git,
                 rules,
                 streams,
+                scans: Arc::new(Semaphore::new(SCANS_MAX)),
             }),
         }
     }
@@ -313,6 +324,11 @@ impl App {
 
     /// Proposes `command` and waits for its outcome.
     pub(crate) async fn propose(&self, call: Call, command: Command) -> Result<Done, Problem> {
+        self.propose_as(call, command, problem::refused).await
+    }
+
+    /// `refused` words a refusal.
+    async fn propose_as(&self, call: Call, command: Command, refused: Refused) -> Result<Done, Problem> {
         self.check(&command)?;
         let proposal = Proposal {
             command_id: call.command_id,
@@ -322,7 +338,7 @@ impl App {
         let deadline_ms = self.dependencies.limits.deadline_ms;
         match self.session.propose(proposal, deadline_ms).await {
             Ok(Outcome::Accepted { revision, reply }) => Ok(Done { revision, reply }),
-            Ok(Outcome::Refused { revision, refusal }) => Err(problem::refused(revision, &refusal)),
+            Ok(Outcome::Refused { revision, refusal }) => Err(refused(revision, &refusal)),
             Err(NotProposed::Refused(refusal)) => Err(refusal.into()),
             Err(NotProposed::Propose(error)) => Err(problem::not_proposed(&error)),
         }
@@ -336,8 +352,19 @@ impl App {
         command: Command,
         is_such: fn(&Reply) -> bool,
     ) -> Result<Done, Problem> {
+        self.propose_made_as(call, command, is_such, problem::refused)
+            .await
+    }
+
+    async fn propose_made_as(
+        &self,
+        call: Call,
+        command: Command,
+        is_such: fn(&Reply) -> bool,
+        refused: Refused,
+    ) -> Result<Done, Problem> {
         let id = call.command_id;
-        let refused = match self.propose(call, command).await {
+        let refused = match self.propose_as(call, command, refused).await {
             Err(problem) if problem.0.code == problem::IDEMPOTENCY_KEY_REUSED => problem,
             result => return result,
         };
@@ -361,6 +388,18 @@ impl App {
             Some(Outcome::Accepted { revision, reply }) if is_such(&reply) => Ok(Done { revision, reply }),
             _ => Err(refused),
         }
+    }
+
+    /// Proposes commands that were derived from one request and the state, for one revision. The caller knows of no batch, so a
+    /// refusal is reported as that of its command.
+    pub(crate) async fn propose_together(&self, call: Call, commands: Vec<Command>) -> Result<Done, Problem> {
+        let is_batch = |reply: &Reply| matches!(reply, Reply::Batch(_));
+        let refused: Refused = |revision, refusal| match refusal {
+            Refusal::Batch { refusal, .. } => problem::refused(revision, refusal),
+            _ => problem::refused(revision, refusal),
+        };
+        self.propose_made_as(call, Command::Batch(commands), is_batch, refused)
+            .await
     }
 
     /// Whether the commands could be proposed, as far as their content alone tells.
@@ -395,6 +434,21 @@ impl App {
         })
     }
 
+    /// As [`App::read`], for a query whose cost grows with the site. Connections share their threads, so it runs on another one.
+    pub(crate) async fn scan<T: Send + 'static>(
+        &self,
+        fresh: Fresh,
+        read: impl FnOnce(&AuthorizedView<'_>) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<ReadResult<T>, Problem> {
+        let permit = Arc::clone(&self.scans).acquire_owned().await;
+        let (app, runtime) = (self.clone(), tokio::runtime::Handle::current());
+        blocking(move || {
+            let _permit = permit;
+            runtime.block_on(app.read(fresh, read))
+        })
+        .await
+    }
+
     /// The part of [`App::read`] that is compiled once rather than for each query.
     async fn read_erased(&self, fresh: Fresh, read: ErasedRead<'_>) -> Result<ReadResult<()>, Problem> {
         let seen = self.session.read(fresh.freshness(), fresh.at, read).await?;
@@ -411,5 +465,18 @@ impl App {
         Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             problem::STREAMS_EXHAUSTED.because(format!("too many open streams (maximum {limit})"))
         })
+    }
+}
+
+/// Runs slow work off the threads that serve requests.
+pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+    match tokio::task::spawn_blocking(work)
+        .await
+        .map_err(tokio::task::JoinError::try_into_panic)
+    {
+        Ok(value) => value,
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        // The server is shutting down.
+        Err(Err(_)) => std::future::pending().await,
     }
 }

@@ -5,6 +5,7 @@ pub(crate) mod alarm_access;
 pub(crate) mod answer;
 pub(crate) mod app;
 pub(crate) mod app_metrics;
+pub(crate) mod census;
 mod compression;
 pub(crate) mod cursor;
 pub(crate) mod endpoints;

@@ -3,22 +3,10 @@
 use crate::server::app::App;
 use crate::server::problem::Problem;
 use onward_node::Metric;
+use onward_node::alarms::{Description, OTHER, ObjectKind};
 use onward_statemachine::access::Kind;
 use onward_statemachine::teams::{DEFAULT, Owned, Owners};
 use std::collections::BTreeSet;
-
-/// Whether an alarm mentions an app or a team. Alarms quote names with backticks.
-pub(crate) fn mentions(alarm: &str, is_app: impl Fn(&str) -> bool, is_team: impl Fn(&str) -> bool) -> bool {
-    let parts = Vec::from_iter(alarm.split('`'));
-    parts
-        .windows(2)
-        .step_by(2)
-        .any(|pair| match pair[0].trim_end().rsplit(' ').next() {
-            Some("app" | "preview" | "environment") => is_app(pair[1]),
-            Some("team") => is_team(pair[1]),
-            _ => false,
-        })
-}
 
 /// The apps and teams that the caller may not see. The apps of the team `default` are never hidden.
 #[derive(Default)]
@@ -47,12 +35,17 @@ impl Redaction {
         })?)
     }
 
-    pub(crate) fn shows_alarm(&self, alarm: &str) -> bool {
-        !mentions(
-            alarm,
-            |app| self.apps.contains(app),
-            |team| self.teams.contains(team),
-        )
+    pub(crate) fn hides_nothing(&self) -> bool {
+        self.teams.is_empty()
+    }
+
+    pub(crate) fn shows_alarm(&self, alarm: &Description) -> bool {
+        let is_hidden = alarm.apps().any(|app| self.apps.contains(app))
+            || alarm
+                .object_of(ObjectKind::Team)
+                .is_some_and(|team| self.teams.contains(team));
+        // A text of which nothing else is known may name anything.
+        !is_hidden && (*alarm.kind != OTHER || self.hides_nothing())
     }
 
     pub(crate) fn shows_metric(&self, metric: &Metric) -> bool {

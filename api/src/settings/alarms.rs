@@ -1,6 +1,6 @@
 //! Where servers do not go by the same settings.
 
-use onward_node::settings::key_in_files;
+use onward_node::alarms::ServerAlarm;
 use onward_statemachine::NodeId;
 use onward_statemachine::settings::{Report, Site};
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,7 +15,7 @@ enum Difference {
 }
 
 /// The failures of servers, and the settings in which they differ: one alarm for all settings that differ alike.
-pub(crate) fn alarms(site: &Site, reports: &BTreeMap<NodeId, Report>) -> Vec<String> {
+pub(crate) fn alarms(site: &Site, reports: &BTreeMap<NodeId, Report>) -> Vec<ServerAlarm> {
     // A server that has not heard of the last change is away, or about to report.
     let reports: Vec<_> = reports
         .iter()
@@ -24,15 +24,16 @@ pub(crate) fn alarms(site: &Site, reports: &BTreeMap<NodeId, Report>) -> Vec<Str
     let mut found = Vec::new();
     for (node, report) in &reports {
         let failures = report.failures.iter();
-        found.extend(failures.map(|failure| {
-            format!("node {node} cannot apply the site settings (see `onward settings`): {failure}")
+        found.extend(failures.map(|failure| ServerAlarm::SettingsNotApplied {
+            node: **node,
+            failure: failure.clone(),
         }));
     }
     let names: BTreeSet<&String> = reports
         .iter()
         .flat_map(|(_, report)| report.overrides.keys())
         .collect();
-    let mut differences: BTreeMap<Difference, Vec<&str>> = BTreeMap::new();
+    let mut differences: BTreeMap<Difference, Vec<String>> = BTreeMap::new();
     for name in names {
         let mut groups: BTreeMap<Option<&String>, Vec<NodeId>> = BTreeMap::new();
         for (node, report) in &reports {
@@ -50,46 +51,15 @@ pub(crate) fn alarms(site: &Site, reports: &BTreeMap<NodeId, Report>) -> Vec<Str
         } else {
             continue;
         };
-        differences.entry(difference).or_default().push(name);
+        differences.entry(difference).or_default().push(name.clone());
     }
-    found.extend(differences.into_iter().map(|(difference, names)| {
-        let keys: Vec<_> = names
-            .iter()
-            .map(|name| format!("`{}`", key_in_files(name)))
-            .collect();
-        let names = names
-            .iter()
-            .map(|name| format!("`{name}`"))
-            .collect::<Vec<_>>()
-            .join(", ");
-        match difference {
-            Difference::FromSite(own) => format!(
-                "a configuration file or flag on {} overrides the site-wide value of {names}: remove {} \
-                 there and restart, or run `onward settings adopt --node {}`",
-                nodes(&own),
-                keys.join(", "),
-                own[0]
-            ),
-            Difference::Between(groups) => format!(
-                "{} have different values for {names}: see `onward settings`, or run `onward settings \
-                 adopt` to use one server's values site-wide",
-                groups
-                    .iter()
-                    .map(|group| nodes(group))
-                    .collect::<Vec<_>>()
-                    .join(" and ")
-            ),
-        }
-    }));
+    found.extend(
+        differences
+            .into_iter()
+            .map(|(difference, names)| match difference {
+                Difference::FromSite(nodes) => ServerAlarm::SettingsOverridden { nodes, names },
+                Difference::Between(groups) => ServerAlarm::SettingsDiffer { groups, names },
+            }),
+    );
     found
-}
-
-/// `node 1`, or `nodes 1, 2`.
-fn nodes(ids: &[NodeId]) -> String {
-    let each: Vec<_> = ids.iter().map(NodeId::to_string).collect();
-    format!(
-        "node{} {}",
-        if ids.len() == 1 { "" } else { "s" },
-        each.join(", ")
-    )
 }

@@ -48,7 +48,7 @@ async fn get(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
         Settings {
             settings: of_site.chain(of_servers).collect(),
             modified: site.modified.0,
-            alarms: alarms(&site, &reports),
+            alarms: alarms(&site, &reports).iter().map(ToString::to_string).collect(),
             servers: nodes
                 .into_iter()
                 .map(|node| wire_server(node, reports.remove(&node)))

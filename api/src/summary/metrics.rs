@@ -1,19 +1,30 @@
 //! The summary as metrics. Every node shows the same numbers, except that it also counts its own alarms.
 
-use super::servers;
+use super::{Count, abridged};
 use crate::access::endings;
-use crate::server::app::App;
-use crate::wire::summary::{Alarm, Summary, TOPICS};
+use crate::deployments::apps::condition;
+use crate::wire::summary::{Summary, TOPICS};
+use onward_access::AuthorizedView;
+use onward_node::alarms::Alarm;
 use onward_node::{Metric, Reading};
+use onward_statemachine::{Fault, View};
 
-/// The metrics of `summary`, a census of the log, and of the alarms that only this server knows.
-pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
-    summary
-        .alarms
-        .extend(servers::own(app).alarms.into_iter().map(servers::published));
-    summary
-        .alarms
-        .extend(endings::alarm_for_all_tokens(app).map(|text| Alarm::new("access", text)));
+/// The metrics of the state, and of the alarms that only this server knows.
+pub(crate) fn metrics(view: &dyn View, mut count: Count<'_>, own: &[Alarm]) -> Result<Vec<Metric>, Fault> {
+    let mut all = condition::metrics(&count.conditions());
+    // Metrics only count the alarm about tokens, so it is the same for every caller.
+    let tokens = endings::alarm(&AuthorizedView::whole(view), count.now)?;
+    count.alarms.extend(
+        own.iter()
+            .map(Alarm::describe)
+            .chain(tokens.map(|alarm| alarm.describe())),
+    );
+    count.summary.alarms = abridged(count.alarms);
+    all.extend(of_summary(&count.summary));
+    Ok(all)
+}
+
+fn of_summary(summary: &Summary) -> Vec<Metric> {
     let gauge = |name, help, value| Metric::new(name, help, Reading::Gauge(value));
     let Summary {
         zones,
@@ -22,7 +33,7 @@ pub(crate) fn metrics(app: &App, mut summary: Summary) -> Vec<Metric> {
         storages,
         files,
         ..
-    } = &summary;
+    } = summary;
     let mut all = vec![
         gauge("onward_dns_zones", "Number of DNS zones.", zones.count),
         gauge(

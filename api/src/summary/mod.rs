@@ -1,26 +1,29 @@
-//! `/v1/summary`: the whole site at one look. [`census()`] reads what the log has, and each server adds what only it knows.
+//! `/v1/summary`: the whole site at one look. [`count`] reads what the log has, and each server adds what only it knows.
 
+mod apps;
 mod census;
-mod collector;
+mod machines;
 pub(crate) mod metrics;
 mod servers;
 
 use crate::access::endings;
 use crate::access::exposure::is_reachable;
-use crate::alarms::finding::Finding;
-use crate::machines::server_addresses;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, Read};
+use crate::server::problem::Problem;
 use crate::server::redaction::Redaction;
-use crate::server::request::Params;
+use crate::server::request::{Fresh, Params};
 use crate::wire::summary::{Alarm, OfNode, Step, Summary, TOPICS};
-use collector::Collector;
-use onward_node::Member;
-use onward_statemachine::alarms::Severity;
-use onward_statemachine::{Fault, Millis, View, system};
-pub(crate) use servers::Reports;
+pub(crate) use census::{Count, count};
+use onward_node::alarms::{self, Description};
+pub(crate) use servers::{Reports, own_alarms};
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+/// How many alarms of one kind a summary lists.
+const SIMILAR_MAX: usize = 3;
 
 endpoints! {
     tag "cluster";
@@ -34,95 +37,93 @@ endpoints! {
         Only(Read, Cluster), answer<OfNode>;
 }
 
-/// The counts and alarms of the log at `now`, including machines that have the address of one of `members`. The summary
-/// abridges the alarms, so all of them are returned too.
-pub(crate) fn census(
-    view: &dyn View,
-    now: Millis,
-    members: &[Member],
-) -> Result<(Summary, Vec<Finding>), Fault> {
-    let mut raised = Collector::default();
-    let mut summary = census::census(view, now, &mut raised)?;
-    raised.raise(
-        "machines",
-        Severity::Warning,
-        server_addresses::alarms(view, members)?,
-    );
-    let ids = Vec::from_iter(members.iter().map(|member| member.id));
-    raised.raise_few(
-        "networks",
-        Severity::Critical,
-        crate::services::addresses::status::alarms(view, &ids)?,
-        "onward network address list",
-    );
-    summary.alarms = raised.brief;
-    rank(&mut summary);
-    Ok((summary, raised.all))
-}
-
-/// Puts the gravest alarms first.
-fn rank(summary: &mut Summary) {
-    summary
-        .alarms
-        .sort_by_key(|alarm| TOPICS.iter().position(|topic| *topic == alarm.topic));
-}
-
-/// The alarms that the servers hold in memory, for themselves and their agents. They may name any team's apps.
-pub(crate) async fn alarms_of_nodes(app: &App) -> Vec<String> {
-    let alarms = Reports::collect(app).await.alarms();
-    alarms.into_iter().map(|(_, alarm)| alarm.text).collect()
-}
-
-async fn summary(app: App, Params(Read { mut fresh }): Params<Read>) -> Answer {
-    // A site without a majority is when this is needed most.
-    let cluster = app.dependencies.cluster.status();
-    let is_cut_off = fresh.at.is_none() && !cluster.healthy;
-    fresh.local |= is_cut_off;
-    let now = app.dependencies.proposer.now();
-    let redaction = Redaction::of(&app)?;
-    let count = app.read(fresh, |view| {
-        let (summary, _) = if fresh.at.is_some() {
-            census(view, system::clock(view)?.now, &[])?
-        } else {
-            census(view, now, &cluster.members)?
-        };
-        Ok(summary)
+/// The gravest alarms first. Of many alarms of one kind, the first few are followed by one that counts the others.
+pub(crate) fn abridged(mut all: Vec<Description>) -> Vec<Alarm> {
+    all.sort_by_key(|alarm| {
+        (
+            TOPICS.iter().position(|topic| *topic == alarm.topic),
+            Reverse(alarm.severity),
+        )
     });
-    if fresh.at.is_some() {
-        let mut past = count.await?;
-        let left_out = "members, disks, certificates, backups and tokens (their status is not available for past \
-             revisions)";
-        past.value.left_out.push(left_out.to_owned());
-        past.value
-            .alarms
-            .retain(|alarm| redaction.shows_alarm(&alarm.text));
-        return past.answer();
+    let mut counts = BTreeMap::new();
+    for alarm in &all {
+        counts.entry((&alarm.topic, alarm.kind.id)).or_insert((0, 0)).1 += 1;
     }
-    let (found, reports) = tokio::join!(count, Reports::collect(&app));
-    let mut found = found?;
-    let summary = &mut found.value;
-    if is_cut_off {
+    let mut listed = Vec::new();
+    for alarm in &all {
+        let (before, total) = counts.entry((&alarm.topic, alarm.kind.id)).or_default();
+        let topic = alarm.topic.clone();
+        // A single alarm that is left over is shown instead of a count.
+        if *before < SIMILAR_MAX || *total == SIMILAR_MAX + 1 {
+            listed.push(Alarm {
+                topic,
+                text: alarm.text.clone(),
+            });
+        } else if *before == SIMILAR_MAX {
+            let more = alarms::Alarm::More {
+                topic: topic.clone(),
+                count: *total - SIMILAR_MAX,
+            };
+            listed.push(Alarm {
+                topic,
+                text: more.to_string(),
+            });
+        }
+        *before += 1;
+    }
+    listed
+}
+
+/// The counts and alarms of the state, with the alarm about the tokens that the caller may see.
+pub(crate) async fn of_state(
+    app: &App,
+    fresh: Fresh,
+) -> Result<ReadResult<(Summary, Vec<Description>)>, Problem> {
+    let counted = count(app, fresh, move |view, mut count| {
+        if fresh.at.is_none() {
+            count
+                .alarms
+                .extend(endings::alarm(view, count.now)?.map(|alarm| alarm.describe()));
+        }
+        Ok((count.summary, count.alarms))
+    });
+    counted.await
+}
+
+async fn summary(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
+    read(&app, fresh).await?.answer()
+}
+
+pub(crate) async fn read(app: &App, mut fresh: Fresh) -> Result<ReadResult<Summary>, Problem> {
+    // A site without a majority is when this is needed most.
+    let is_cut_off = fresh.at.is_none() && !app.dependencies.cluster.status().healthy;
+    fresh.local |= is_cut_off;
+    let redaction = Redaction::of(app)?;
+    let (found, reports) = tokio::join!(of_state(app, fresh), Reports::as_of(app, fresh));
+    Ok(found?.map(|(mut summary, mut alarms)| {
+        if is_cut_off {
+            let left_out = "any recent changes that this server has missed (it cannot reach a quorum)";
+            summary.left_out.push(left_out.to_owned());
+        }
+        if let Some(reports) = reports {
+            alarms.extend(reports.alarms().into_iter().map(|(_, alarm)| alarm));
+            reports.add_to(&mut summary);
+            summary.notes.extend(crate::cluster::backups::local_destination(app));
+            summary.first_steps = first_steps(&summary, app.dependencies.required.get());
+        } else {
+            let left_out =
+                "members, disks, certificates, backups and tokens (their status is not available for past revisions)";
+            summary.left_out.push(left_out.to_owned());
+        }
+        alarms.retain(|alarm| redaction.shows_alarm(alarm));
+        summary.alarms = abridged(alarms);
         summary
-            .left_out
-            .push("any recent changes that this server has missed (it cannot reach a quorum)".to_owned());
-    }
-    reports.add_to(summary);
-    summary
-        .notes
-        .extend(crate::cluster::backups::local_destination(&app));
-    summary
-        .alarms
-        .extend(endings::alarm(&app).map(|text| Alarm::new("access", text)));
-    summary.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));
-    rank(summary);
-    summary.first_steps = first_steps(summary, app.dependencies.required.get());
-    found.answer()
+    }))
 }
 
 async fn of_node(app: App, Params(Nothing): Params<Nothing>) -> Answer {
     let stamp = app.dependencies.reader.stamp();
-    let (mut value, redaction) = (servers::own(&app), Redaction::of(&app)?);
-    value.alarms.retain(|alarm| redaction.shows_alarm(&alarm.text));
+    let value = servers::own(&app, &Redaction::of(&app)?);
     ReadResult {
         value,
         revision: stamp.applied,

@@ -5,47 +5,63 @@ use crate::cluster::view::answer_of;
 use crate::cluster::{backups, certificates};
 use crate::convert::{ConvertFrom, time};
 use crate::server::app::App;
+use crate::server::redaction::Redaction;
+use crate::server::request::Fresh;
 use crate::wire::cluster;
-use crate::wire::summary::{Alarm, Backups, Certificate, OfNode, Servers, Summary};
+use crate::wire::summary::{self, Backups, Certificate, OfNode, Servers, Summary};
 use futures::future::join_all;
 use onward_api_client::endpoints::SUMMARY_OF_NODE;
-use onward_node::Role;
+use onward_node::alarms::{Alarm, Description, ObjectKind, ServerAlarm};
+use onward_node::{ClusterStatus, Role};
 use onward_statemachine::{Millis, NodeId};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long another member may take. One that is well answers at once.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
-/// The maximum number of the servers' alarms that a summary lists for one topic.
-const TOPIC_ALARMS_MAX: usize = 8;
-/// Between servers, the topic of a `members` alarm that only its sender knows. Other `members` alarms describe the whole
-/// cluster, and count only from the leader.
+/// Between servers, the topic of a `members` alarm that only its sender knows. Servers of 0.2 count other `members` alarms only
+/// from the leader.
 const OWN_MEMBER: &str = "member";
 
-/// An alarm of [`own`] with the topic that users see.
-pub(super) fn published(alarm: Alarm) -> Alarm {
-    if alarm.topic == OWN_MEMBER {
-        return Alarm::new("members", alarm.text);
-    }
-    alarm
+/// The alarms that this server knows, and the log does not have.
+pub(crate) fn own_alarms(app: &App, status: &ClusterStatus) -> Vec<Alarm> {
+    let dependencies = &app.dependencies;
+    let of_server = dependencies
+        .cluster
+        .damage_alarm()
+        .into_iter()
+        .chain(backups::alarm(app, status.role == Role::Leader))
+        .chain(certificates::alarms(app));
+    let of_tasks = dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
+    let of_cluster = status.alarms.iter().cloned().map(Alarm::from);
+    of_cluster
+        .chain(of_server.map(Alarm::from))
+        .chain(of_tasks)
+        .collect()
 }
 
 /// What this server knows.
-pub(super) fn own(app: &App) -> OfNode {
+pub(super) fn own(app: &App, redaction: &Redaction) -> OfNode {
     let dependencies = &app.dependencies;
     let mut cluster = dependencies.cluster.status();
-    let (node, leads) = (cluster.node.0, cluster.role == Role::Leader);
-    let of_tasks = dependencies.tasks.iter().flat_map(|tasks| tasks.all_alarms());
-    let alarms = std::mem::take(&mut cluster.alarms)
-        .into_iter()
-        .map(|text| Alarm::new("members", text))
-        .chain(dependencies.cluster.damage_alarm().map(|text| Alarm {
-            topic: OWN_MEMBER.to_owned(),
-            text,
-        }))
-        .chain(backups::alarm(app, leads).map(|text| Alarm::new("backups", text)))
-        .chain(certificates::alarms(app).map(|text| Alarm::new("certificates", text)))
-        .chain(of_tasks.map(|(topic, text)| Alarm::new(topic, text)));
+    let node = cluster.node.0;
+    let (mut alarms, mut details) = (Vec::new(), Vec::new());
+    for alarm in own_alarms(app, &cluster) {
+        let description = alarm.describe();
+        if redaction.shows_alarm(&description) {
+            let is_own = matches!(alarm, Alarm::Server(ServerAlarm::DatabaseDamaged { .. }));
+            let topic = if is_own {
+                OWN_MEMBER.to_owned()
+            } else {
+                description.topic
+            };
+            alarms.push(summary::Alarm {
+                topic,
+                text: description.text,
+            });
+            details.push(alarm.encode());
+        }
+    }
     let mut notes = std::mem::take(&mut cluster.notes);
     notes.extend(exposure::access_open(app, &cluster.members));
     let certificates = dependencies.certificates.iter().filter_map(|(setting, files)| {
@@ -76,9 +92,32 @@ pub(super) fn own(app: &App) -> OfNode {
     OfNode {
         node,
         servers,
-        alarms: alarms.collect(),
+        alarms,
+        details,
         notes,
     }
+}
+
+/// The alarms in a report, each with whether it describes the whole cluster.
+fn decode(report: &OfNode) -> impl Iterator<Item = (Description, bool)> {
+    report
+        .alarms
+        .iter()
+        .enumerate()
+        .map(|(index, summary::Alarm { topic, text })| {
+            if let Some(alarm) = report
+                .details
+                .get(index)
+                .and_then(|details| Alarm::decode(details))
+            {
+                return (alarm.describe(), matches!(alarm, Alarm::Cluster(_)));
+            }
+            let other = Alarm::Other {
+                topic: if topic == OWN_MEMBER { "members" } else { topic }.to_owned(),
+                text: text.clone(),
+            };
+            (other.describe(), topic == "members")
+        })
 }
 
 /// What the members report.
@@ -90,8 +129,16 @@ pub(crate) struct Reports {
 }
 
 impl Reports {
-    pub(crate) async fn collect(app: &App) -> Reports {
-        let own = own(app);
+    /// `None` for a past revision, which the servers do not remember.
+    pub(crate) async fn as_of(app: &App, fresh: Fresh) -> Option<Reports> {
+        match fresh.at {
+            Some(_) => None,
+            None => Some(Reports::collect(app).await),
+        }
+    }
+
+    async fn collect(app: &App) -> Reports {
+        let own = own(app, &Redaction::default());
         let others = own
             .servers
             .members
@@ -126,51 +173,24 @@ impl Reports {
     }
 
     /// The main report's alarms, and what is wrong with each of the other servers alone; each with its server.
-    pub(crate) fn alarms(&self) -> Vec<(u64, Alarm)> {
-        let main = &self.main;
-        let mut all = Vec::from_iter(
-            main.alarms
-                .iter()
-                .map(|alarm| (main.node, published(alarm.clone()))),
-        );
-        for OfNode { node, alarms, .. } in &self.others {
-            for alarm in alarms
-                .iter()
-                .filter(|alarm| alarm.topic != "members" && !main.alarms.contains(alarm))
+    pub(crate) fn alarms(&self) -> Vec<(NodeId, Description)> {
+        let mut all = Vec::from_iter(decode(&self.main).map(|(alarm, _)| (NodeId(self.main.node), alarm)));
+        let known = BTreeSet::from_iter(self.main.alarms.iter().map(|alarm| &alarm.text));
+        for report in &self.others {
+            let node = report.node;
+            for (mut alarm, _) in
+                decode(report).filter(|(alarm, is_shared)| !is_shared && !known.contains(&alarm.text))
             {
-                if alarm.topic == OWN_MEMBER {
-                    all.push((*node, published(alarm.clone())));
-                    continue;
+                if alarm.object_of(ObjectKind::Node) != Some(&node.to_string()) {
+                    alarm.text = format!("node {node}: {}", alarm.text);
                 }
-                let text = format!("node {node}: {}", alarm.text);
-                all.push((
-                    *node,
-                    Alarm {
-                        text,
-                        ..alarm.clone()
-                    },
-                ));
+                all.push((NodeId(node), alarm));
             }
         }
         all
     }
 
     pub(super) fn add_to(self, summary: &mut Summary) {
-        let all = self.alarms();
-        for topic in BTreeSet::from_iter(all.iter().map(|(_, alarm)| &alarm.topic)) {
-            let mut alarms = all
-                .iter()
-                .map(|(_, alarm)| alarm)
-                .filter(|alarm| alarm.topic == *topic);
-            summary
-                .alarms
-                .extend(alarms.by_ref().take(TOPIC_ALARMS_MAX).cloned());
-            let more = alarms.count();
-            if more > 0 {
-                let text = format!("{more} more alarms: see `onward alarm list {topic}`");
-                summary.alarms.push(Alarm::new(topic, text));
-            }
-        }
         let missing = |node| format!("the certificates of node {node} (the node did not report its status)");
         summary
             .left_out
@@ -202,26 +222,27 @@ mod tests {
         };
         let alarms = alarms
             .iter()
-            .map(|(topic, text)| Alarm::new(topic, (*text).to_owned()));
+            .map(|(topic, text)| summary::Alarm::new(topic, (*text).to_owned()));
         OfNode {
             node,
             servers,
             alarms: alarms.collect(),
+            details: Vec::new(),
             notes: Vec::new(),
         }
     }
 
     #[test]
-    fn a_summary_abridges_many_alarms() {
-        let reports = Reports::new(of(2, &[("apps", "pending"); 20]), Vec::new());
-        assert_eq!(reports.alarms().len(), 20);
-        let mut summary = Summary::default();
-        reports.add_to(&mut summary);
-        assert_eq!(summary.alarms.len(), 9);
+    fn an_alarm_of_another_version_keeps_its_text() {
+        let mut report = of(2, &[("apps", "of the future"), ("apps", "ignored")]);
+        let known = Alarm::from(ServerAlarm::Drill {});
+        report.details = vec![r#"{"Future":{}}"#.to_owned(), known.encode()];
+        let alarms = Reports::new(report, Vec::new()).alarms();
         assert_eq!(
-            summary.alarms[8].text,
-            "12 more alarms: see `onward alarm list apps`"
+            (alarms[0].1.id().as_str(), alarms[0].1.text.as_str()),
+            ("apps:other", "of the future")
         );
+        assert_eq!(alarms[1].1, known.describe());
     }
 
     #[test]
@@ -232,8 +253,9 @@ mod tests {
             &[all, ("certificates", "it ends"), ("members", "a follower's view")],
         );
         let mut summary = Summary::default();
-        Reports::new(asked, vec![Ok(of(2, &[all])), Err(3)]).add_to(&mut summary);
-        let texts: Vec<_> = summary.alarms.iter().map(|alarm| &alarm.text).collect();
+        let reports = Reports::new(asked, vec![Ok(of(2, &[all])), Err(3)]);
+        let texts = Vec::from_iter(reports.alarms().into_iter().map(|(_, alarm)| alarm.text));
+        reports.add_to(&mut summary);
         assert_eq!(texts, ["they fail", "node 1: it ends"]);
         assert_eq!(
             summary.left_out,

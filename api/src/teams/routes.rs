@@ -1,22 +1,19 @@
 //! `/v1/teams`, `/v1/team-defaults` and the shares of apps.
 
 use crate::convert::Convert;
-use crate::deployments::apps::condition;
-use crate::deployments::{backups, data, jobs};
 use crate::server::access::Kind;
-use crate::server::answer::{Answer, page};
+use crate::server::answer::{Answer, ReadResult, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
-use crate::server::problem::{FIELD_INVALID, NOT_FOUND};
-use crate::server::redaction::mentions;
+use crate::server::problem::{FIELD_INVALID, NOT_FOUND, Problem};
 use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
-use crate::summary::alarms_of_nodes;
+use crate::summary::{self, Reports};
 use crate::wire::teams::{Assign, Defaults, Quota, Team};
 use onward_access::AuthorizedView;
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::{addons, instances};
+use onward_node::alarms::{Description, ObjectKind};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::teams::{self, Command, Object, Owned, Owners};
 use onward_statemachine::{Command as AnyCommand, Fault};
 use std::convert::identity;
@@ -67,26 +64,24 @@ endpoints! {
 fn described(
     view: &AuthorizedView<'_>,
     rows: Vec<(String, teams::Team)>,
-    of_nodes: &[String],
+    alarms: &[Description],
 ) -> Result<Vec<Team>, Fault> {
     let owners = Owners::read(view)?;
-    let conditions = instances::conditions(view)?;
-    let alarms = [
-        data::alarms(view)?,
-        data::warnings(view)?,
-        backups::alarms(view)?,
-        jobs::alarms_by_app(view)?,
-        addons::alarms(view)?,
-    ]
-    .concat();
-    let of_configuration = apps::alarms(view)?;
     let mut described = Vec::new();
     for (name, row) in rows {
         let mut objects = owners.of_team(&name);
         let usage = teams::usage(view, &objects)?.convert();
         objects.retain(|object| view.may_read(object.kind.kind(), object.name.as_bytes()));
-        let is_own = |app: &Name| objects.contains(&Object::new(Owned::App, &app.0));
-        let own = conditions.iter().filter(|it| is_own(&it.app));
+        let is_own = |app: &str| objects.contains(&Object::new(Owned::App, app));
+        let concerns_team = |alarm: &&Description| match alarm.object_of(ObjectKind::App) {
+            Some(app) => is_own(app),
+            None if !alarm.named.is_empty() => alarm.apps().all(is_own),
+            None => {
+                alarm.object_of(ObjectKind::Team) == Some(&name)
+                    || alarm.affected.iter().any(|app| is_own(&app.0))
+            }
+        };
+        let own = summary::abridged(alarms.iter().filter(concerns_team).cloned().collect());
         let mut team = Team {
             effective_quota: teams::quota_of(view, &name)?.convert(),
             name,
@@ -95,30 +90,9 @@ fn described(
             objects: Vec::new(),
             reserved: Vec::new(),
             shares: Default::default(),
-            alarms: condition::abridged(&condition::findings(view, own.cloned().collect())?),
+            alarms: own.into_iter().map(|alarm| alarm.text).collect(),
             modified: row.modified.0,
         };
-        team.alarms.extend(
-            alarms
-                .iter()
-                .filter(|(app, _)| is_own(app))
-                .map(|(_, text)| text.clone()),
-        );
-        let is_about_team = |alarm: &&String| {
-            mentions(
-                alarm,
-                |app| is_own(&Name(app.to_owned())),
-                |name| name == team.name,
-            )
-        };
-        let about_team = Vec::from_iter(
-            of_nodes
-                .iter()
-                .chain(&of_configuration)
-                .filter(is_about_team)
-                .cloned(),
-        );
-        team.alarms.extend(about_team);
         for object in objects {
             let list = if teams::object_exists(view, &object)? {
                 &mut team.objects
@@ -137,22 +111,31 @@ fn described(
     Ok(described)
 }
 
-/// The nodes do not remember their alarms of the past.
-async fn node_alarms(app: &App, fresh: Fresh) -> Vec<String> {
-    if fresh.at.is_some() {
-        Vec::new()
-    } else {
-        alarms_of_nodes(app).await
-    }
+/// Reads with the alarms of the state and of the servers.
+async fn with_alarms<T: Send + 'static>(
+    app: &App,
+    fresh: Fresh,
+    read: impl FnOnce(&AuthorizedView<'_>, &[Description]) -> Result<T, Fault> + Send + 'static,
+) -> Result<ReadResult<T>, Problem> {
+    let of_servers = Reports::as_of(app, fresh)
+        .await
+        .map(|reports| reports.alarms())
+        .unwrap_or_default();
+    let counted = summary::count(app, fresh, move |view, mut count| {
+        count
+            .alarms
+            .extend(of_servers.into_iter().map(|(_, alarm)| alarm));
+        read(view, &count.alarms)
+    });
+    counted.await
 }
 
 async fn list(app: App, Params(List { fresh, page: which }): Params<List>) -> Answer {
     let after = TEAMS.text(which.cursor.as_deref())?;
-    let of_nodes = node_alarms(&app, fresh).await;
-    let listing = app.read(fresh, |view| {
+    let listing = with_alarms(&app, fresh, move |view, alarms| {
         let read = |after: Option<&String>| teams::list(view, after, which.limit);
         let seen = visible(view, Kind::Team, after, read, |(name, _)| name.clone())?;
-        Ok((described(view, seen.items, &of_nodes)?, seen.next))
+        Ok((described(view, seen.items, alarms)?, seen.next))
     });
     listing
         .await?
@@ -166,10 +149,10 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> 
             NOT_FOUND.because("team `default` has no quota; it owns everything that no other team owns")
         );
     }
-    let of_nodes = node_alarms(&app, read.fresh).await;
-    let found = app.read(read.fresh, |view| {
-        let row = teams::get(view, &name)?.map(|row| (name.clone(), row));
-        Ok(described(view, Vec::from_iter(row), &of_nodes)?.pop())
+    let wanted = name.clone();
+    let found = with_alarms(&app, read.fresh, move |view, alarms| {
+        let row = teams::get(view, &wanted)?.map(|row| (wanted, row));
+        Ok(described(view, Vec::from_iter(row), alarms)?.pop())
     });
     found
         .await?

@@ -123,6 +123,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Instances.Delegate", "the scheduler"),
     ("Instances.HandBack", "the builder"),
     ("Addons.Add", "a developer, on a route of its own"),
+    ("Addons.AddAndDeploy", "a developer, on a route of its own"),
     (
         "Addons.Remove",
         "a developer, on a route that requires confirmation",

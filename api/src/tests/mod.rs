@@ -1,6 +1,8 @@
 //! The router, driven in-process over a node in memory.
 
 mod access;
+mod alarms;
+mod app_fields;
 mod areas;
 mod backups;
 mod batch;
@@ -11,6 +13,7 @@ mod connections;
 mod contract;
 mod edges;
 mod files;
+mod growth;
 mod history;
 mod lists;
 mod logs;

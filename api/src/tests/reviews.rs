@@ -106,10 +106,10 @@ async fn a_failed_deploy_of_a_serving_app_is_an_alarm_until_it_is_rolled_back() 
     site.json("POST", "/v1/apps/web/rollback", &json!({})).await.ok();
     assert_eq!(site.get("/v1/summary").await.ok()["alarms"], json!([]));
 
-    // The variable is still declared, so the next deploy would try it again.
+    // The rollback also took back the variable, so the next deploy does not try it again.
     assert_eq!(
         site.get("/v1/apps/web/rollout-plan").await.ok()["fields"],
-        json!([{"field": "spec.env", "from": null, "to": {"MODE": "bad"}}])
+        json!([])
     );
 }
 

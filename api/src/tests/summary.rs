@@ -41,7 +41,7 @@ impl Site {
         }
     }
 
-    async fn register(&self, serial: &str, states: &[&str]) {
+    pub(super) async fn register(&self, serial: &str, states: &[&str]) {
         let path = format!("/v1/machines/{serial}");
         self.json(
             "PUT",
@@ -98,12 +98,15 @@ async fn machines_that_fail() {
     .await;
     site.register("S2", &["healthy", "unreachable"]).await;
     site.register("S1", &["unreachable"]).await;
-    site.has_alarm(
-        "machines",
-        "2 machines are unreachable",
-        "onward_machines{state=\"unreachable\"} 2",
-    )
-    .await;
+    let summary = site.summary().await;
+    assert_eq!(summary["machines"]["unreachable"], 2);
+    let texts = summary["alarms"].to_string();
+    for serial in ["S1", "S2"] {
+        assert!(
+            texts.contains(&format!("machine `{serial}` is unreachable")),
+            "{texts}"
+        );
+    }
 }
 
 #[tokio::test]
@@ -243,7 +246,7 @@ async fn services_without_an_instance_that_serves_share_an_alarm_where_they_are_
     assert_eq!(summary["services"], json!({"count": 20, "failing": 20}));
     assert_eq!(
         summary["alarms"][3]["text"],
-        "17 more similar alarms: see `onward service list`"
+        "17 more similar alarms: see `onward alarm list services`"
     );
 }
 

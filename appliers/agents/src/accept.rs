@@ -40,8 +40,6 @@ const SESSION_DELAY: Duration = Duration::from_micros(200);
 const SITE_INTERVAL: Duration = Duration::from_millis(500);
 /// How often agents are asked for their metrics and alarms.
 const STATUS_INTERVAL: Duration = Duration::from_secs(10);
-/// The maximum length of an agent's alarm.
-const ALARM_CHARS_MAX: usize = 500;
 
 pub struct Dependencies {
     pub context: NodeContext,
@@ -180,20 +178,11 @@ impl Acceptor {
         let task = self.context.tasks.add("agents", Vec::new());
         loop {
             let sessions = self.gateway.sessions();
-            let mut alarms = Vec::new();
-            let statuses = join_all(sessions.iter().map(|session| session.refresh_status())).await;
-            for (session, status) in sessions.iter().zip(statuses) {
-                for alarm in status.map(|status| status.alarms).unwrap_or_default() {
-                    let printable = alarm.chars().filter(|c| !c.is_control()).take(ALARM_CHARS_MAX);
-                    alarms.push(format!(
-                        "agent {}: {}",
-                        session.node,
-                        String::from_iter(printable)
-                    ));
-                }
-            }
+            let alarms = join_all(sessions.iter().map(|session| session.alarms()))
+                .await
+                .concat();
             task.set(format!("{} agents are connected to this server", sessions.len()));
-            task.set_alarms("agents", alarms.into_iter());
+            task.set_alarms(alarms);
             sleep(STATUS_INTERVAL).await;
         }
     }

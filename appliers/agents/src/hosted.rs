@@ -33,7 +33,10 @@ async fn serve(runner: &Runner, instruction: Instruction, mut stream: Stream) ->
             }
             Err(error) => error,
         },
-        Instruction::Status | Instruction::DeleteData(_) | Instruction::Service { .. } => {
+        Instruction::Status
+        | Instruction::Alarms
+        | Instruction::DeleteData(_)
+        | Instruction::Service { .. } => {
             CallError::permanent("a Kubernetes cluster does not support this request")
         }
     };

@@ -2,6 +2,7 @@
 
 use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
 use onward_agent_protocol::{AgentStatus, Instruction, Mux};
+use onward_node::alarms::Alarm;
 use onward_node::{AppLoads, CallError, Live, Stream};
 use onward_runner::AssignedRelease;
 use onward_statemachine::deployments::apps::Name;
@@ -114,18 +115,38 @@ impl Session {
     }
 
     pub(crate) async fn refresh_status(&self) -> Result<AgentStatus, CallError> {
+        let status: AgentStatus = self.query(&Instruction::Status).await?;
+        self.status.set(status.clone());
+        Ok(status)
+    }
+
+    /// Refreshes the status, and returns the agent's alarms.
+    pub(crate) async fn alarms(&self) -> Vec<Alarm> {
+        let texts = self.refresh_status().await.unwrap_or_default().alarms;
+        if texts.is_empty() {
+            return Vec::new();
+        }
+        let alarm = |text, encoded| Alarm::of_agent(self.node, text, encoded);
+        match &self.query::<Vec<(String, String)>>(&Instruction::Alarms).await {
+            Ok(typed) => typed
+                .iter()
+                .map(|(text, encoded)| alarm(text, Some(encoded)))
+                .collect(),
+            Err(_) => texts.iter().map(|text| alarm(text, None)).collect(),
+        }
+    }
+
+    async fn query<T: DeserializeOwned>(&self, instruction: &Instruction) -> Result<T, CallError> {
         let request = async {
-            let stream = self.instruct(&Instruction::Status).await;
-            response::<AgentStatus>(
+            let stream = self.instruct(instruction).await;
+            response(
                 self.node,
                 &mut stream.map_err(|error| unreachable(self.node, error))?,
             )
             .await
         };
-        let status = tokio::time::timeout(STATUS_TIMEOUT, request).await;
-        let status = status.map_err(|_| unreachable(self.node, "the request timed out"))??;
-        self.status.set(status.clone());
-        Ok(status)
+        let response = tokio::time::timeout(STATUS_TIMEOUT, request).await;
+        response.map_err(|_| unreachable(self.node, "the request timed out"))?
     }
 }
 

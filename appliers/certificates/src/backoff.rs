@@ -3,8 +3,9 @@
 //! Only the leader knows them, so a new leader tries one batch of orders before it pauses too. The backoff of a single
 //! name is in the log.
 
+use onward_node::alarms::SiteAlarm;
+use onward_statemachine::Millis;
 use onward_statemachine::certificates::is_within;
-use onward_statemachine::{Millis, Span};
 use std::collections::BTreeMap;
 
 const HOUR_MS: u64 = 3600 * 1000;
@@ -112,28 +113,30 @@ impl Backoff {
     }
 
     /// `due` is the number of names that wait for an order.
-    pub(crate) fn alarms(&self, directory: &str, due: usize, now: Millis) -> Vec<String> {
+    pub(crate) fn alarms(&self, directory: &str, due: usize, now: Millis) -> Vec<SiteAlarm> {
         if due == 0 {
             return Vec::new();
         }
-        let outage = self.outage.iter().map(|Outage { reason, .. }| {
-            format!(
-                "requests to the CA {directory} are failing (certificates waiting to be issued: {due}): \
-                 {reason}"
-            )
-        });
-        let limits = self.limits.iter().map(|(scope, Limit { reason, until })| {
-            let orders = match scope {
-                LimitScope::Account => "all orders".to_owned(),
-                LimitScope::Domain(domain) => format!("certificate orders for new hosts in {domain}"),
-            };
-            format!(
-                "the CA's rate limit was reached, so {orders} are paused for {} (certificates waiting to \
-                 be issued: {due}): {reason}. To reduce the number of certificates, add a wildcard such as \
-                 `*.DOMAIN` to `acme.names`",
-                Span(until.since(now))
-            )
-        });
+        let outage = self
+            .outage
+            .iter()
+            .map(|Outage { reason, .. }| SiteAlarm::CaUnavailable {
+                directory: directory.to_owned(),
+                waiting: due,
+                reason: reason.clone(),
+            });
+        let limits = self
+            .limits
+            .iter()
+            .map(|(scope, Limit { reason, until })| SiteAlarm::CaRateLimit {
+                domain: match scope {
+                    LimitScope::Account => None,
+                    LimitScope::Domain(domain) => Some(domain.clone()),
+                },
+                remaining_ms: until.since(now),
+                waiting: due,
+                reason: reason.clone(),
+            });
         outage.chain(limits).collect()
     }
 }

@@ -1,6 +1,8 @@
 //! The hosts of all apps.
 
-use onward_statemachine::deployments::{apps, instances};
+use onward_statemachine::deployments::apps::{self, Route};
+use onward_statemachine::deployments::changes::PerApp;
+use onward_statemachine::deployments::instances;
 use onward_statemachine::{Fault, View};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,43 +16,69 @@ pub(crate) struct Host {
     pub(crate) is_served: bool,
 }
 
+/// What one app contributes to the hosts.
+struct Claims {
+    host: Host,
+    declared: BTreeSet<Route>,
+    released: BTreeSet<Route>,
+    has_address: bool,
+}
+
 /// The hosts of all routes, and `NAME.DOMAIN` for each app without a route.
-pub(crate) fn read(view: &dyn View, domain: Option<&str>) -> Result<Hosts, Fault> {
-    let all_apps = BTreeMap::from_iter(apps::list(view, None, usize::MAX)?.items);
-    let mut routes = BTreeMap::new();
-    let mut served = BTreeSet::new();
-    for (name, row) in &all_apps {
-        let app = instances::app_routes(view, name, row)?;
-        for route in app.released {
-            routes.entry(route).or_insert(name);
+#[derive(Default)]
+pub(crate) struct AppHosts {
+    claims: PerApp<Claims>,
+    pub(crate) all: Hosts,
+}
+
+impl AppHosts {
+    pub(crate) fn refresh(&mut self, view: &dyn View, domain: Option<&str>) -> Result<(), Fault> {
+        if self
+            .claims
+            .refresh(view, |name, row| read(view, name, row).map(Some))?
+        {
+            self.all = merge(self.claims.values(), domain);
         }
-        routes.extend(app.declared.into_iter().map(|route| (route, name)));
-        if app.availability != instances::Availability::Unavailable {
-            served.insert(name);
-        }
+        Ok(())
     }
-    let mut claims = Vec::from_iter(routes.into_iter().map(|(route, app)| (route.host, app)));
+}
+
+fn read(view: &dyn View, name: &apps::Name, row: apps::App) -> Result<Claims, Fault> {
+    let routes = instances::app_routes(view, name, &row)?;
+    let apps::App { spec, deleting, .. } = row;
+    Ok(Claims {
+        has_address: spec.routes.is_empty() && spec.protocol == apps::Protocol::Http && !deleting,
+        host: Host {
+            app: spec
+                .delivery
+                .parent
+                .map_or_else(|| name.clone(), |parent| parent.app),
+            is_served: routes.availability != instances::Availability::Unavailable,
+        },
+        declared: routes.declared,
+        released: routes.released,
+    })
+}
+
+fn merge(claims: &BTreeMap<apps::Name, Claims>, domain: Option<&str>) -> Hosts {
+    let mut routes = BTreeMap::new();
+    for app in claims.values() {
+        for route in &app.released {
+            routes.entry(route).or_insert(&app.host);
+        }
+        routes.extend(app.declared.iter().map(|route| (route, &app.host)));
+    }
+    let mut names = Vec::from_iter(routes.into_iter().map(|(route, host)| (route.host.clone(), host)));
     if let Some(domain) = domain {
         let domain = domain.trim_matches('.').to_ascii_lowercase();
-        for (name, apps::App { spec, deleting, .. }) in &all_apps {
-            if spec.routes.is_empty() && spec.protocol == apps::Protocol::Http && !deleting {
-                claims.push((format!("{name}.{domain}"), name));
-            }
-        }
+        let addressed = claims.iter().filter(|(_, app)| app.has_address);
+        names.extend(addressed.map(|(name, app)| (format!("{name}.{domain}"), &app.host)));
     }
     let mut hosts = Hosts::new();
-    for (host, app) in claims {
-        if hosts.get(&host).is_some_and(|known| known.is_served) {
-            continue;
+    for (name, host) in names {
+        if !hosts.get(&name).is_some_and(|known| known.is_served) {
+            hosts.insert(name, host.clone());
         }
-        let parent = all_apps
-            .get(app)
-            .and_then(|row| row.spec.delivery.parent.as_ref());
-        let entry = Host {
-            app: parent.map_or(app, |parent| &parent.app).clone(),
-            is_served: served.contains(app),
-        };
-        hosts.insert(host, entry);
     }
-    Ok(hosts)
+    hosts
 }

@@ -21,11 +21,11 @@ use authority::Authority;
 use backoff::Backoff;
 pub use config::Config;
 use failure::Failure;
-use hosts::Hosts;
+use hosts::AppHosts;
 use onward_access::SiteCertificates;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::certificates::{self, Certificate, Command};
-use onward_statemachine::deployments;
 use onward_statemachine::{Command as AnyCommand, Millis, Revision};
 use order::{Progress, Step};
 use plan::{RecentHosts, Stored};
@@ -63,8 +63,7 @@ struct Term {
     next_step: BTreeMap<String, Millis>,
     backoff: Backoff,
     renewal_checks: RenewalChecks,
-    /// The hosts of apps, as of a change to deployments.
-    hosts: (Revision, Hosts),
+    hosts: AppHosts,
     recent_hosts: RecentHosts,
     /// The revision of each certificate at which its key was found to open.
     opened: BTreeMap<String, Revision>,
@@ -142,7 +141,7 @@ impl Orders {
         &mut self,
         pass: &Pass,
         rows: &BTreeMap<String, Certificate>,
-    ) -> Result<Vec<String>, PassError> {
+    ) -> Result<Vec<SiteAlarm>, PassError> {
         let (keys, mut lost) = (self.certificates.keys(), Vec::new());
         let is_required = pass.read(|view| onward_statemachine::access::is_required(view));
         if std::mem::replace(&mut self.term.is_required, is_required) != is_required {
@@ -183,10 +182,7 @@ impl Orders {
                     pass.propose(AnyCommand::Certificates(Command::Remove { name }))
                         .await?,
                 ),
-                None => lost.push(format!(
-                    "the private key of certificate `{name}` is missing, which can happen after a restore; \
-                     upload the certificate again with `onward https put`"
-                )),
+                None => lost.push(SiteAlarm::PrivateKeyMissing { name }),
             }
         }
         Ok(lost)
@@ -261,7 +257,7 @@ impl Term {
                 continue;
             }
             if !stored.rows.contains_key(&name)
-                && let Some(host) = self.hosts.1.get(&name)
+                && let Some(host) = self.hosts.all.get(&name)
             {
                 self.recent_hosts
                     .insert(name.clone(), (host.app.clone(), pass.now()));
@@ -305,14 +301,10 @@ impl Applier for Orders {
         {
             self.note(pass, ended).await?;
         }
-        let changed = pass.read(deployments::changed);
-        if self.config.directory().is_some() && self.term.hosts.0 != changed {
-            self.term.hosts = (
-                changed,
-                pass.read(|view| hosts::read(view, self.domain.as_deref())),
-            );
-        }
         let stored = self.read_stored(pass);
+        if self.config.directory().is_some() || !stored.rows.is_empty() {
+            pass.read(|view| self.term.hosts.refresh(view, self.domain.as_deref()));
+        }
         let lost = self.check_keys(pass, &stored.rows).await?;
 
         let now = pass.now();
@@ -321,14 +313,14 @@ impl Applier for Orders {
             .retain(|name, at| now < *at && stored.orders.contains_key(name));
         term.recent_hosts.retain(|_, (_, at)| now.since(*at) < RECENT_MS);
         term.backoff.end_rate_limits(now);
-        let plan = plan::plan(&self.config, &term.hosts.1, &term.recent_hosts, &stored, now);
+        let plan = plan::plan(&self.config, &term.hosts.all, &term.recent_hosts, &stored, now);
         if plan.order.is_empty() {
             term.backoff.end_outage(now);
         }
         let directory = self.config.directory().unwrap_or_default();
         let mut alarms = term.backoff.alarms(directory, plan.order.len(), now);
         alarms.extend(lost.into_iter().chain(plan.alarms));
-        pass.set_alarms("certificates", alarms.into_iter());
+        pass.set_alarms(alarms);
 
         for name in plan.remove {
             pass.propose(AnyCommand::Certificates(Command::Remove { name }))

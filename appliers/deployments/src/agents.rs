@@ -2,6 +2,7 @@
 
 use crate::config::Apps;
 use crate::scheduler::LostAfter;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Agents, Freshness, Live};
 use onward_statemachine::deployments::agents::{self, Agent};
@@ -223,12 +224,12 @@ impl Applier for AgentLiveness {
         if outage.is_some() {
             self.outage_at = Some(Instant::now());
         }
-        let alarm = outage.map(|(silent, total)| {
-            format!(
-                "{silent} of {total} agents became unreachable together, so their apps are not being replaced. Check the network and the power supply. If the machines are gone, run `onward node remove` for each, or raise `apps.lost_agents_max_percent` (now {max_percent})"
-            )
+        let alarm = outage.map(|(silent, total)| SiteAlarm::AgentOutage {
+            silent,
+            total,
+            max_percent: max_percent.into(),
         });
-        pass.set_alarms("agents", alarm.into_iter());
+        pass.set_alarms(alarm);
 
         // Agents reconnect one after another when an outage ends, so the last ones get the full timeout.
         let is_held = self.outage_at.is_some_and(|at| at.elapsed() < lost_after);

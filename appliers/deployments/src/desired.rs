@@ -4,7 +4,7 @@ use crate::state::App;
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{Name, Reserve};
 use onward_statemachine::deployments::instances::Step;
-use onward_statemachine::deployments::nodes::{self, Capacity, NodeProfile, Offer};
+use onward_statemachine::deployments::nodes::{self, Capacity, Exclusion, NodeProfile, Offer, Requirements};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Fault, NodeId, View};
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,11 +71,15 @@ impl Nodes {
         })
     }
 
-    pub(crate) fn matches(&self, node: NodeId, selector: &Selector) -> bool {
-        if self.kubernetes.contains(&node) {
-            return agents::kubernetes::is_selected(selector, self.labels(node));
-        }
-        selector.matches_labels(self.labels(node))
+    pub(crate) fn fit(
+        &self,
+        node: NodeId,
+        needs: Requirements,
+        selector: &Selector,
+    ) -> Result<(), Exclusion> {
+        let unknown = NodeProfile::default();
+        let profile = self.profiles.get(&node).unwrap_or(&unknown);
+        needs.fit(selector, profile, self.kubernetes.contains(&node))
     }
 
     pub(crate) fn offer(&self, node: NodeId) -> Option<Offer> {

@@ -10,6 +10,8 @@ mod agents;
 mod archives;
 mod autoscaler;
 mod desired;
+#[cfg(test)]
+mod growth;
 mod images;
 mod kubernetes;
 mod link;

@@ -2,13 +2,15 @@
 
 use crate::config::Apps;
 use onward_node::Live;
+use onward_node::alarms::AppAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_runner_host::hooks::Hook;
 use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::changes::PerApp;
 use onward_statemachine::deployments::instances::{self, Kind, Rollout, RolloutNumber, Step};
-use onward_statemachine::deployments::{self, DETECTION_FEATURE_LEVEL, addons};
-use onward_statemachine::{Command, Fault, Millis, Revision, View};
+use onward_statemachine::deployments::{DETECTION_FEATURE_LEVEL, addons};
+use onward_statemachine::{Command, Fault, Millis, View};
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,23 +21,22 @@ const RECENT: usize = 20;
 
 pub(crate) struct PostDeploy {
     config: Live<Apps>,
-    /// The last change to deployments that left nothing to do.
-    settled: Option<Revision>,
+    work: PerApp<Work>,
     runs: InFlight<(Name, RolloutNumber)>,
 }
 
-#[derive(Default)]
+/// What there is to do or to show for one app.
 struct Work {
-    /// The oldest unreported rollout of each app.
-    due: Vec<(Name, RolloutNumber, Rollout)>,
-    alarms: Vec<String>,
+    /// The oldest unreported rollout.
+    due: Option<(RolloutNumber, Rollout)>,
+    alarm: Option<AppAlarm>,
 }
 
 impl PostDeploy {
     pub(crate) fn new(config: Live<Apps>) -> Self {
         PostDeploy {
             config,
-            settled: None,
+            work: PerApp::default(),
             runs: InFlight::default(),
         }
     }
@@ -54,33 +55,31 @@ impl Applier for PostDeploy {
         let name = config.post_deploy_hook.as_deref();
         let Some(name) = name.filter(|_| pass.status.feature_level >= DETECTION_FEATURE_LEVEL) else {
             self.step_down();
-            pass.set_alarms("apps", std::iter::empty());
+            pass.clear_alarms();
             return Ok(Next::new("not configured"));
         };
         for error in self.runs.take_errors() {
             pass.failed(error);
         }
-        let changed = pass.read(|view| deployments::changed(view));
-        if self.settled != Some(changed) {
-            let now = pass.now();
-            let work = pass.read(|view| find_work(view, now));
-            pass.set_alarms("apps", work.alarms.into_iter());
-            self.settled = work.due.is_empty().then_some(changed);
-            for (app, rollout, row) in work.due {
-                let hook = hook(&config.hook(name), &app, rollout, &row);
-                let pass = pass.clone();
-                let description = format!("running the hook for {app}");
-                self.runs.start((app.clone(), rollout), description, async move {
-                    let failure = hook.run().await.err();
-                    pass.propose(Command::Instances(instances::Command::ReportHook {
-                        app,
-                        rollout,
-                        failure,
-                    }))
-                    .await?;
-                    Ok(())
-                });
-            }
+        let now = pass.now();
+        pass.read(|view| self.work.refresh(view, |app, _| find_work(view, app, now)));
+        pass.set_alarms(self.work.values().values().filter_map(|work| work.alarm.clone()));
+        for (app, work) in self.work.values() {
+            let Some((rollout, row)) = &work.due else { continue };
+            let (app, rollout) = (app.clone(), *rollout);
+            let hook = hook(&config.hook(name), &app, rollout, row);
+            let pass = pass.clone();
+            let description = format!("running the hook for {app}");
+            self.runs.start((app.clone(), rollout), description, async move {
+                let failure = hook.run().await.err();
+                pass.propose(Command::Instances(instances::Command::ReportHook {
+                    app,
+                    rollout,
+                    failure,
+                }))
+                .await?;
+                Ok(())
+            });
         }
         Ok(Next::new(self.runs.summary()))
     }
@@ -94,32 +93,27 @@ impl Applier for PostDeploy {
     }
 }
 
-fn find_work(view: &dyn View, now: Millis) -> Result<Work, Fault> {
-    let mut work = Work::default();
-    for (app, _) in apps::list(view, None, usize::MAX)?.items {
-        if addons::served_by(view, &app)?.is_some() {
-            continue;
-        }
-        let last = instances::last_hook_run(view, &app)?;
-        if let Some(reason) = &last.failure {
-            let reason = reason.split_whitespace().collect::<Vec<_>>().join(" ");
-            work.alarms.push(format!(
-                "the post-deploy hook failed for rollout {} of app `{app}`: {reason}",
-                last.rollout
-            ));
-        }
-        let is_due = |(number, row): &(RolloutNumber, Rollout)| {
-            *number > last.rollout
-                && !row.kind.runs_again()
-                && matches!(row.step, Step::Done | Step::Failed)
-                && row.trail.last().is_some_and(|end| now.since(end.at) < AGE_MS_MAX)
-        };
-        let recent = instances::rollouts(view, &app, None, RECENT)?.items;
-        if let Some((number, row)) = recent.into_iter().rfind(is_due) {
-            work.due.push((app, number, row));
-        }
+fn find_work(view: &dyn View, app: &Name, now: Millis) -> Result<Option<Work>, Fault> {
+    if addons::served_by(view, app)?.is_some() {
+        return Ok(None);
     }
-    Ok(work)
+    let last = instances::last_hook_run(view, app)?;
+    let alarm = last.failure.as_ref().map(|reason| AppAlarm::HookFailed {
+        app: app.clone(),
+        rollout: last.rollout.0,
+        reason: Vec::from_iter(reason.split_whitespace()).join(" "),
+    });
+    let is_due = |(number, row): &(RolloutNumber, Rollout)| {
+        *number > last.rollout
+            && !row.kind.runs_again()
+            && matches!(row.step, Step::Done | Step::Failed)
+            && row.trail.last().is_some_and(|end| now.since(end.at) < AGE_MS_MAX)
+    };
+    let due = instances::rollouts(view, app, None, RECENT)?
+        .items
+        .into_iter()
+        .rfind(is_due);
+    Ok((due.is_some() || alarm.is_some()).then_some(Work { due, alarm }))
 }
 
 fn hook(program: &Path, app: &Name, number: RolloutNumber, row: &Rollout) -> Hook {

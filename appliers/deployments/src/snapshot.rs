@@ -31,7 +31,7 @@ impl Snapshot {
         changes: &Changes,
     ) -> Result<(), Fault> {
         self.revision = cursor.changed;
-        self.desired.feature_level = cursor.feature_level;
+        self.desired.feature_level = cursor.position.feature_level;
         if changes.has_nodes {
             self.desired.nodes = Arc::new(Nodes::read(view)?);
         }
@@ -132,7 +132,7 @@ impl Snapshots {
             if let Some(changes) = cursor.advance(view)? {
                 Arc::make_mut(snapshot).update(view, cursor, &changes)?;
             }
-            Ok((Arc::clone(snapshot), cursor.applied))
+            Ok((Arc::clone(snapshot), cursor.position.applied))
         })
     }
 }

@@ -9,6 +9,7 @@ use onward_statemachine::deployments::data::{self, Backups, Data};
 use onward_statemachine::deployments::instances::{
     self, Instance, Kind, Ordinal, Reservation, Rollout, RolloutNumber, Scaling, Serving, State,
 };
+use onward_statemachine::deployments::nodes::Requirements;
 use onward_statemachine::deployments::{jobs, releases};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Fault, Millis, NodeId, View};
@@ -28,11 +29,8 @@ pub(crate) struct App {
     pub(crate) selector: Selector,
     /// The label over whose values its copies are spread.
     pub(crate) spread: Option<String>,
-    /// The kind of runtime that it needs from its node.
-    pub(crate) runtime: Runtime,
+    pub(crate) requirements: Requirements,
     pub(crate) is_contained: bool,
-    /// Whether it needs something that Kubernetes clusters do not provide.
-    pub(crate) avoids_kubernetes: bool,
     /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
     pub(crate) processes: Vec<Demand>,
     /// The process of which its rollout starts a copy next.
@@ -197,32 +195,6 @@ impl App {
     }
 }
 
-/// The kind of runtime that an app needs from its node.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) enum Runtime {
-    /// The node serves its files.
-    Static,
-    #[default]
-    Process,
-    Container,
-    /// Either, depending on what a deploy detects.
-    Undetected,
-}
-
-impl Runtime {
-    fn of(spec: &apps::Spec) -> Self {
-        if spec.needs_detection() {
-            Runtime::Undetected
-        } else if spec.is_contained() && spec.site.is_none() {
-            Runtime::Container
-        } else if spec.runs_processes() {
-            Runtime::Process
-        } else {
-            Runtime::Static
-        }
-    }
-}
-
 /// `old` is an earlier state of the app, which saves reading again what cannot change.
 pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&App>) -> Result<App, Fault> {
     let serving = instances::serving(view, name)?.unwrap_or_default();
@@ -276,9 +248,8 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
         Some(instances::Kind::Deploy { spec: Some(spec), .. }) => spec,
         _ => &running,
     };
-    app.runtime = Runtime::of(spec);
+    app.requirements = Requirements::of(&spec.as_declared(&row.spec));
     app.is_contained = spec.is_contained();
-    app.avoids_kubernetes = spec.as_declared(&row.spec).unsupported_on_kubernetes().is_some();
     app.serving = serving;
     Ok(app)
 }

@@ -1,6 +1,7 @@
 //! Catalog zones (RFC 9432): the cluster lists its zones in one for its secondaries, and follows the zones that those of
 //! other servers list.
 
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{Config, one, target_of};
 use onward_statemachine::dns::zones::{self, Command, Data, Name, Node, RrsetKey, Set, Zone, kind};
@@ -194,14 +195,15 @@ impl Applier for Catalogs {
             return Ok(next);
         }
         let (mut commands, mut alarms, mut members) = (Vec::new(), Vec::new(), self.members.clone());
-        match self
-            .own
-            .as_ref()
-            .map(|catalog| pass.read(|view| self.list(view, catalog)))
-        {
-            Some(Ok(command)) => commands.extend(command),
-            Some(Err(alarm)) => alarms.push(alarm),
-            None => {}
+        let alarm = |catalog: &Name, problem| SiteAlarm::CatalogUnusable {
+            zone: catalog.to_string(),
+            problem,
+        };
+        if let Some(catalog) = &self.own {
+            match pass.read(|view| self.list(view, catalog)) {
+                Ok(command) => commands.extend(command),
+                Err(problem) => alarms.push(alarm(catalog, problem)),
+            }
         }
         for catalog in &self.followed {
             match pass.read(|view| self.follow(view, catalog)) {
@@ -209,10 +211,10 @@ impl Applier for Catalogs {
                     commands.extend(due);
                     members.insert(catalog.clone(), listed);
                 }
-                Err(alarm) => alarms.push(alarm),
+                Err(problem) => alarms.push(alarm(catalog, problem)),
             }
         }
-        pass.set_alarms("zones", alarms.into_iter());
+        pass.set_alarms(alarms);
         self.settled = commands.is_empty().then_some(pass.status.applied);
         for command in commands {
             if let Outcome::Refused { refusal, .. } = pass.propose(AnyCommand::Zones(command)).await? {

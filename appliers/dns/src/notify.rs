@@ -2,6 +2,7 @@
 
 use domain::base::iana::{Opcode, Rcode, Rtype};
 use domain::base::message_builder::MessageBuilder;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::{Server, domain};
 use onward_statemachine::dns::zones::{self, Name};
@@ -61,16 +62,16 @@ impl Notifier {
     }
 
     /// An alarm for each secondary that took the NOTIFY of no zone lately. One that has only some zones refuses the others.
-    fn alarms(&self) -> Vec<String> {
+    fn alarms(&self) -> Vec<SiteAlarm> {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         failures.retain(|(_, zone), _| self.serials.contains_key(zone));
         let alarm = |Server(secondary): &Server| {
             let mut own = failures.iter().filter(|((to, _), _)| to == secondary);
             let (_, why) = own.next().filter(|_| own.count() + 1 == self.serials.len())?;
-            Some(format!(
-                "secondary name server {secondary} is not accepting NOTIFY messages ({why}); add every \
-                 node to its list of primaries, or remove it from `dns.notify`"
-            ))
+            Some(SiteAlarm::NotifyRefused {
+                server: *secondary,
+                error: why.clone(),
+            })
         };
         self.secondaries.iter().filter_map(alarm).collect()
     }
@@ -88,7 +89,7 @@ impl Applier for Notifier {
             pass.status.applied,
             Next::new("waiting for changes").or_after_change(PAUSE),
         );
-        pass.set_alarms("zones", self.alarms().into_iter());
+        pass.set_alarms(self.alarms());
         let is_current = |&(_, at, revision): &(u32, Instant, Revision)| {
             revision == applied || at.elapsed() < SERVICES_PAUSE
         };

@@ -88,7 +88,7 @@ fn serial(node: &SingleNode) -> u32 {
 }
 
 /// Makes passes until no refresh runs, and returns the alarms.
-async fn settle(node: &Arc<SingleNode>, applier: &mut SecondaryZones) -> Vec<(&'static str, String)> {
+async fn settle(node: &Arc<SingleNode>, applier: &mut SecondaryZones) -> Vec<onward_node::alarms::Alarm> {
     let pass = node.pass::<SecondaryZones>();
     while applier
         .run_once(&pass)

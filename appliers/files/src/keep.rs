@@ -5,10 +5,12 @@ use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
 use futures::{StreamExt, stream};
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{FilesError, Freshness};
 use onward_statemachine::files::{self, Digest, Total, bucket};
-use onward_statemachine::{Revision, standby};
+use onward_statemachine::{Cursor, Event, Revision, standby};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -16,7 +18,7 @@ use tokio::time::Instant;
 
 /// How long changes are gathered before the folder is looked at.
 const GATHER: Duration = Duration::from_millis(500);
-/// How often the folder is checked while the log does not change: files may have been removed by hand.
+/// How often all content is checked: files may have been removed by hand.
 const LOOK_INTERVAL: Duration = Duration::from_secs(600);
 /// How long to wait after a failed fetch.
 const RETRY: Duration = Duration::from_secs(5);
@@ -28,9 +30,11 @@ const PAGE: usize = 1000;
 /// Keeps the folder of this node as the log says.
 pub struct Replication {
     content: Arc<Content>,
-    /// The last change of files that was fetched for.
-    changed: Option<Revision>,
-    fetch_at: Instant,
+    cursor: Cursor,
+    /// The content that could not be fetched, and when that is retried.
+    missing: BTreeSet<Digest>,
+    retry_at: Instant,
+    check_at: Instant,
     remove_at: Instant,
 }
 
@@ -38,10 +42,31 @@ impl Replication {
     pub(crate) fn new(content: Arc<Content>) -> Self {
         Replication {
             content,
-            changed: None,
-            fetch_at: Instant::now(),
+            cursor: Cursor::default(),
+            missing: BTreeSet::new(),
+            retry_at: Instant::now(),
+            check_at: Instant::now(),
             remove_at: Instant::now(),
         }
+    }
+
+    async fn fetch(&mut self, pass: &Pass, missing: Vec<(Digest, u64)>) {
+        let content = &self.content;
+        content.missing.store(missing.len() as u64, Relaxed);
+        let fetches = stream::iter(missing).map(|(digest, size)| async move {
+            let left = content.missing.load(Relaxed);
+            pass.set_state(format!("fetching files ({left} remaining)"));
+            let fetched = content.fetch(digest, size).await;
+            match &fetched {
+                Ok(()) => drop(content.missing.fetch_sub(1, Relaxed)),
+                Err(error) => pass.failed(error),
+            }
+            update_alarm(content, pass);
+            fetched.is_err().then_some(digest)
+        });
+        let failed: Vec<_> = fetches.buffer_unordered(FETCHES_MAX).collect().await;
+        self.missing = failed.into_iter().flatten().collect();
+        self.retry_at = Instant::now() + RETRY;
     }
 }
 
@@ -53,10 +78,22 @@ impl Applier for Replication {
     const INTERVAL: Duration = RETRY;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        let Total { changed, .. } = pass.read(files::total);
-        if self.changed.replace(changed) != Some(changed) || Instant::now() >= self.fetch_at {
-            let left = fetch_missing(&self.content, pass).await;
-            self.fetch_at = Instant::now() + if left { RETRY } else { LOOK_INTERVAL };
+        let mut candidates = BTreeSet::new();
+        let (is_logged, has_changed) = pass.read(|view| {
+            let Total { changed, .. } = files::total(view)?;
+            let has_changed = changed > self.cursor.applied;
+            let visit = |event: &Event| candidates.extend(content_of(event));
+            Ok((self.cursor.advance(view, Some(changed), visit)?, has_changed))
+        });
+        let now = Instant::now();
+        if !is_logged || now >= self.check_at {
+            self.check_at = now + LOOK_INTERVAL;
+            self.fetch(pass, all_missing(&self.content).await).await;
+        } else if has_changed || (!self.missing.is_empty() && now >= self.retry_at) {
+            candidates.extend(&self.missing);
+            let content = Arc::clone(&self.content);
+            let missing = blocking(move || Ok(missing_of(&content, candidates))).await?;
+            self.fetch(pass, missing).await;
         }
         if self.content.missing.load(Relaxed) == 0 {
             self.content.complete_at.store(pass.status.applied.0, Relaxed);
@@ -74,21 +111,16 @@ impl Applier for Replication {
     }
 }
 
-/// Fetches missing content; returns whether some could not be fetched.
-async fn fetch_missing(content: &Arc<Content>, pass: &Pass) -> bool {
-    let missing = missing(content).await;
-    content.missing.store(missing.len() as u64, Relaxed);
-    let fetches = stream::iter(missing).for_each_concurrent(FETCHES_MAX, async |(digest, size)| {
-        let left = content.missing.load(Relaxed);
-        pass.set_state(format!("fetching files ({left} remaining)"));
-        match content.fetch(digest, size).await {
-            Ok(()) => drop(content.missing.fetch_sub(1, Relaxed)),
-            Err(error) => pass.failed(error),
-        }
-        update_alarm(content, pass);
-    });
-    fetches.await;
-    content.missing.load(Relaxed) > 0
+/// The content that an event may require on this node.
+fn content_of(event: &Event) -> Option<Digest> {
+    match event {
+        Event::Files(
+            files::Event::Put { digest, .. }
+            | files::Event::Held { digest, .. }
+            | files::Event::BucketChanged { digest, .. },
+        ) => Some(*digest),
+        _ => None,
+    }
 }
 
 /// Files that an observer lacks would be lost with the active site.
@@ -98,29 +130,38 @@ fn update_alarm(content: &Content, pass: &Pass) {
     let is_behind = missing > 0
         && pass.context.cluster.is_observer()
         && pass.read(|view| standby::lag_ms(view, complete_at, pass.now())) > standby::LAG_ALARM_MS;
-    let alarm =
-        is_behind.then(|| format!("this observer has not received all files yet ({missing} missing)"));
-    pass.set_alarms("members", alarm.into_iter());
+    pass.set_alarms(is_behind.then_some(ServerAlarm::ObserverLacksFiles { missing }));
 }
 
-/// The content that the log refers to and that is neither here nor offloaded, with its sizes.
-async fn missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
+/// Those of `digests` that the log refers to and that are neither here nor offloaded, with their sizes.
+fn missing_of(content: &Content, digests: impl IntoIterator<Item = Digest>) -> Vec<(Digest, u64)> {
+    let mut local = content.reader.read(|view| {
+        let mut local = Vec::new();
+        for digest in digests {
+            if let Some(row) = files::content(view, &digest)?
+                && !bucket::is_offloaded(view, &digest)?
+            {
+                local.push((digest, row.size));
+            }
+        }
+        Ok(local)
+    });
+    local.retain(|(digest, size)| content.store.size(*digest) != Some(*size));
+    local
+}
+
+async fn all_missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
     let (mut found, mut after) = (Vec::new(), None);
     loop {
         let content = Arc::clone(content);
         let look = move || {
-            let (mut local, next) = content.reader.read(|view| {
-                let page = files::contents(view, after.as_ref(), PAGE)?;
-                let mut local = Vec::new();
-                for (digest, row) in page.items {
-                    if !bucket::is_offloaded(view, &digest)? {
-                        local.push((digest, row.size));
-                    }
-                }
-                Ok((local, page.next))
-            });
-            local.retain(|(digest, size)| content.store.size(*digest) != Some(*size));
-            Ok((local, next))
+            let page = content
+                .reader
+                .read(|view| files::contents(view, after.as_ref(), PAGE));
+            Ok((
+                missing_of(&content, page.items.into_iter().map(|(digest, _)| digest)),
+                page.next,
+            ))
         };
         // This fails only when the process is ending.
         let Ok((missing, next)) = blocking(look).await else {

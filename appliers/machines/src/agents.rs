@@ -2,6 +2,7 @@
 //! unreachable, and a retiring machine's agent is drained and then removed.
 
 use crate::set_state;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -46,10 +47,6 @@ impl Workload {
     }
 }
 
-pub(crate) fn listed(apps: &BTreeSet<Name>) -> String {
-    Vec::from_iter(apps.iter().map(|app| app.0.as_str())).join(", ")
-}
-
 /// How long a drain may take before it raises an alarm.
 pub(crate) const DRAIN_ALARM_MS: u64 = 300_000;
 
@@ -70,7 +67,7 @@ pub(crate) fn not_yet_drained(view: &dyn View) -> Result<BTreeSet<Serial>, Fault
 #[derive(Default)]
 struct Plan {
     commands: Vec<Command>,
-    alarms: Vec<String>,
+    alarms: Vec<SiteAlarm>,
 }
 
 impl Applier for MachineAgents {
@@ -82,7 +79,7 @@ impl Applier for MachineAgents {
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let plan = pass.read(|view| plan(view, pass.now()));
-        pass.set_alarms("machines", plan.alarms.into_iter());
+        pass.set_alarms(plan.alarms);
         for command in plan.commands {
             pass.propose(command).await?;
         }
@@ -143,17 +140,19 @@ fn retire(
     };
     let Workload { movable, with_data } = Workload::of(view, node)?;
     if !with_data.is_empty() {
-        plan.alarms.push(format!(
-            "machine `{serial}` is not retired yet, because it stores the data of {}; move the data with `onward node drain {node} --move-data`, or give it up with `onward node remove {node} --leave-data`",
-            listed(&with_data)
-        ));
+        plan.alarms.push(SiteAlarm::RetiringWithData {
+            serial: serial.to_string(),
+            node,
+            apps: with_data,
+        });
     } else if movable.is_empty() || !agent.is_ready() {
         plan.commands.push(agents::removal(node));
     } else if now.since(drained.since) > DRAIN_ALARM_MS {
-        plan.alarms.push(format!(
-            "machine `{serial}` is not retired yet, because it still runs {}; check that another node can run them, or stop them with `onward node remove {node}`",
-            listed(&movable)
-        ));
+        plan.alarms.push(SiteAlarm::RetiringWithApps {
+            serial: serial.to_string(),
+            node,
+            apps: movable,
+        });
     }
     Ok(())
 }

@@ -1,7 +1,8 @@
 //! Takes rounds of reboots forward, while this node leads: has machines rebooted, a few at a time, and sees when they are up again.
 //! A machine with an agent is drained first.
 
-use crate::agents::{DRAIN_ALARM_MS, Workload, listed};
+use crate::agents::{DRAIN_ALARM_MS, Workload};
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::machines::power::{self, Action};
@@ -25,7 +26,7 @@ impl Applier for Reboots {
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let (rounds, now) = (pass.read(reboots::running), pass.now());
         let drains = pass.read(|view| plan_drains(view, &rounds, now));
-        pass.set_alarms("machines", drains.alarms.into_iter());
+        pass.set_alarms(drains.alarms);
         for command in drains.commands {
             pass.propose(AnyCommand::Nodes(command)).await?;
         }
@@ -55,7 +56,7 @@ impl Applier for Reboots {
 #[derive(Default)]
 struct Drains {
     commands: Vec<nodes::Command>,
-    alarms: Vec<String>,
+    alarms: Vec<SiteAlarm>,
 }
 
 /// Drains the agents of the machines that are next, and resumes those that this applier has drained once they are done.
@@ -79,10 +80,10 @@ fn plan_drains(view: &dyn View, rounds: &[(u64, Round)], now: Millis) -> Result<
             Some(row) if due.contains(&serial) => {
                 let is_overdue = now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial)?;
                 if is_overdue {
-                    drains.alarms.push(format!(
-                        "a rolling reboot is waiting for {} to leave machine `{serial}`; check that another node can run them",
-                        listed(&Workload::of(view, node)?.movable)
-                    ));
+                    drains.alarms.push(SiteAlarm::RebootWaiting {
+                        serial: serial.to_string(),
+                        apps: Workload::of(view, node)?.movable,
+                    });
                 }
             }
             Some(row) if row.by == Actor::new(Reboots::ACTOR) && !rebooting.contains(&serial) => {

@@ -92,9 +92,7 @@ async fn a_retiring_machine_is_switched_off_once() {
     let put = r#"{"Secrets": {"Put": {"name": "bmc", "sealed": "x", "key": KEY}}}"#;
     node.accept_json(&put.replace("KEY", &node.stamp().applied.to_string()));
     node.accept_json(r#"{"Registry": {"SetState": {"serial": "A", "state": "Retiring", "reason": ""}}}"#);
-    let mut retirement = Retirement {
-        accounts_secret: "bmc".into(),
-    };
+    let mut retirement = Retirement::new("bmc".into());
     node.fail_next(ProposeError::NoLeader);
     assert!(node.run_once(&mut retirement).await.is_err());
     node.run_once(&mut retirement).await.unwrap();

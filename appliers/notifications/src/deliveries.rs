@@ -4,6 +4,7 @@
 use crate::Sender;
 use crate::message::Message;
 use futures::future::join_all;
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::alarms::{self, Active, Change, Channel, Notification, Transport};
 use onward_statemachine::{Command, Fault, Millis, Revision, View};
@@ -127,7 +128,7 @@ impl Applier for Deliveries {
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let channels = pass.read(alarms::channels);
         if channels.is_empty() {
-            pass.set_alarms("notifications", std::iter::empty());
+            pass.clear_alarms();
             return Ok(Next::new("idle: there are no channels"));
         }
         // A leader that has been replaced, or has not applied its predecessor's entries, would repeat messages.
@@ -152,11 +153,12 @@ impl Applier for Deliveries {
         self.attempts = join_all(served).await.into_iter().collect();
         let failing = self.attempts.iter().filter_map(|((name, _), attempts)| {
             let error = attempts.error.as_ref()?;
-            Some(format!(
-                "notification channel `{name}` is failing: {error}; after fixing it, run `onward channel test {name}`"
-            ))
+            Some(ServerAlarm::ChannelFailing {
+                channel: name.clone(),
+                error: error.clone(),
+            })
         });
-        pass.set_alarms("notifications", Vec::from_iter(failing).into_iter());
+        pass.set_alarms(failing);
         Ok(Next::new(format!("serving {} channels", channels.len())))
     }
 

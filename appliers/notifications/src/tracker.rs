@@ -23,6 +23,7 @@ pub struct Tracker {
     survey: Survey,
     delay_ms: u64,
     first_seen: FirstSeen,
+    failures: deploys::Failures,
     /// The recorded alarms that are gone, but not yet for the whole delay. A new leader starts these delays again.
     absent_since: BTreeMap<String, Millis>,
 }
@@ -39,6 +40,7 @@ impl Tracker {
             survey,
             delay_ms: config.delay_s * 1000,
             first_seen,
+            failures: deploys::Failures::default(),
             absent_since: BTreeMap::new(),
         }
     }
@@ -85,7 +87,7 @@ impl Applier for Tracker {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        // A survey reads every machine, so it runs only as often as the delay requires.
+        // A survey queries every server, so it runs only as often as the delay requires.
         let interval = Duration::from_millis((self.delay_ms / 4).clamp(500, 15_000));
         let mut found = (self.survey)().await;
         let next = Next::new(format!("tracking {} alarms", found.len())).after(interval);
@@ -98,7 +100,10 @@ impl Applier for Tracker {
             pass.read(|view| Ok((alarms::active(view)?, alarms::silences(view, now)?)));
         let plan = self.plan(found, &recorded, &silences, now);
         let mut commands = Vec::new();
-        for failures in pass.read(deploys::unreported).chunks(ENTRY_ALARMS_MAX) {
+        for failures in pass
+            .read(|view| self.failures.unreported(view))
+            .chunks(ENTRY_ALARMS_MAX)
+        {
             commands.push(alarms::Command::ReportDeploys {
                 failures: failures.to_vec(),
             });

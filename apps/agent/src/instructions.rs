@@ -55,14 +55,14 @@ impl Instructions {
             Instruction::Status => {
                 let status = AgentStatus {
                     figures: self.host.apps().figures(),
-                    alarms: self
-                        .tasks
-                        .all_alarms()
-                        .into_iter()
-                        .map(|(_, text)| text)
-                        .collect(),
+                    alarms: self.tasks.alarms().iter().map(ToString::to_string).collect(),
                 };
                 respond(&mut stream, Ok(status)).await
+            }
+            Instruction::Alarms => {
+                let alarms = self.tasks.alarms();
+                let alarms = Vec::from_iter(alarms.iter().map(|alarm| (alarm.to_string(), alarm.encode())));
+                respond(&mut stream, Ok(alarms)).await
             }
             Instruction::DeleteData(app) => {
                 let store = self.host.store.clone();

@@ -17,6 +17,7 @@ use onward_agent_protocol::tls::{self, Dialer};
 use onward_agent_protocol::{Hello, Rejection, Site, Timing};
 use onward_apphost::config::SharedSettings;
 use onward_apphost::{AppHost, Dependencies, FOLDER};
+use onward_node::alarms::HostAlarm;
 use onward_node::{Listener, Stream, Task, Tasks};
 use onward_runner::Offline;
 use onward_runner_host::data;
@@ -331,7 +332,7 @@ fn show(task: &Task, alarms: Vec<String>) {
     for alarm in alarms.iter().filter(|alarm| task.failed_anew(alarm)) {
         tracing::warn!("{alarm}");
     }
-    task.set_alarms("agents", alarms.into_iter());
+    task.set_alarms(alarms.into_iter().map(|error| HostAlarm::AgentFailing { error }));
 }
 
 fn open(listener: &Listener<TcpListener>, address: SocketAddr) -> Result<(), String> {

@@ -12,8 +12,8 @@ pub(crate) async fn write(ingress: &Ingress, directory: &Path) {
     let routes = ingress.reach().routes();
     let mut lengths: BTreeMap<PathBuf, u64> = BTreeMap::new();
     loop {
-        let seen = routes.revision();
-        let exposures = routes.routing().exposures().into_iter();
+        let routing = routes.routing();
+        let exposures = routing.exposures().into_iter();
         let declared = BTreeMap::from_iter(exposures.map(|(app, it)| (app, it.log_requests)));
         ingress.traffic().keep(&declared);
         let logged = declared.iter().filter(|(_, is_logged)| **is_logged);
@@ -22,7 +22,7 @@ pub(crate) async fn write(ingress: &Ingress, directory: &Path) {
         lengths = logs
             .map(|log| (log.clone(), lengths.get(&log).copied().unwrap_or(0)))
             .collect();
-        let mut changed = routes.changed(seen);
+        let mut changed = std::pin::pin!(routing.exposures_changed(&*routes));
         let mut is_over = false;
         while !is_over {
             is_over = tokio::select! {

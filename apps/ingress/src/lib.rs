@@ -170,7 +170,7 @@ impl Ingress {
 
     /// The revision that requests are routed by.
     pub fn revision(&self) -> Revision {
-        self.shared.table.borrow().revision
+        self.shared.table.borrow().routing.revision
     }
 
     /// Requests, and connections to published ports, that this node has under way to an instance.
@@ -183,7 +183,7 @@ impl Ingress {
         requests + self.shared.reach.under_way(app, ordinal)
     }
 
-    /// Rebuilds the table if the routes have changed.
+    /// Updates the table if the routes have changed.
     fn refresh(&self) {
         // Held until the swap, so that no older table replaces a newer one.
         let mut retired = self.retired();
@@ -192,12 +192,13 @@ impl Ingress {
         }
     }
 
-    /// Replaces the table with that of a routing.
+    /// Updates the table to a routing.
     fn swap(&self, retired: &mut Vec<Arc<Upstream>>, routing: &Routing) {
-        let old = Arc::clone(&self.shared.table.borrow());
-        let table = Arc::new(Table::new(routing, self.domain(), &old, &self.shared.reach.meter));
-        self.shared.table.send_replace(Arc::clone(&table));
-        retired.extend(old.dropped_in(&table));
+        let (domain, meter) = (self.domain(), &self.shared.reach.meter);
+        self.shared
+            .table
+            .send_modify(|table| retired.extend(Arc::make_mut(table).update(routing, domain, meter)));
+        let table = Arc::clone(&self.shared.table.borrow());
         retired.retain(|upstream| {
             upstream.retire();
             if table.awaits(upstream.app()) {

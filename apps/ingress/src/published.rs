@@ -7,6 +7,7 @@ use crate::notice_loss;
 use crate::reach::Reach;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
+use onward_node::alarms::HostAlarm;
 use onward_node::{Live, Task};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Exposure;
@@ -89,8 +90,8 @@ impl Published {
         let routes = self.reach.routes();
         let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
         loop {
-            let seen = routes.revision();
-            let declared = routes.routing().exposures();
+            let routing = routes.routing();
+            let declared = routing.exposures();
             let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
             let mut alarms = BTreeMap::new();
             let mut wanted = published(&declared, &permitted, &mut alarms);
@@ -117,15 +118,20 @@ impl Published {
                     }
                 }
             }
-            self.errors.set(alarms.clone());
-            task.set_alarms("apps", alarms.into_values());
+            self.errors.set(
+                alarms
+                    .iter()
+                    .map(|(key, alarm)| (key.clone(), alarm.to_string()))
+                    .collect(),
+            );
+            task.set_alarms(alarms.into_values());
             task.set(match self.show(&open) {
                 0 => "no app ports to serve".to_owned(),
                 1 => "serving 1 port".to_owned(),
                 count => format!("serving {count} ports"),
             });
             tokio::select! {
-                () = routes.changed(seen) => {}
+                () = routing.exposures_changed(&*routes) => {}
                 () = tokio::time::sleep(AGAIN), if !is_whole => {}
                 () = self.permitted.until(|now| *now != *permitted) => {}
                 () = self.gateways.until(|now| *now != *gateways) => {}
@@ -187,16 +193,15 @@ impl Published {
     }
 }
 
-fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::Error) -> String {
+fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::Error) -> HostAlarm {
+    let (app, error) = (app.clone(), error.to_string());
     match clients {
-        None => format!(
-            "app `{app}` cannot be published at {address} ({error}): publish another port, or stop the program that uses this one"
-        ),
-        Some(_) => format!(
-            "cannot route `{app}.internal:{}` to app `{app}` ({error}): stop the process that has bound \
-             this port on the wildcard address",
-            address.port()
-        ),
+        None => HostAlarm::PortTaken { app, address, error },
+        Some(_) => HostAlarm::PrivatePortTaken {
+            app,
+            port: address.port(),
+            error,
+        },
     }
 }
 
@@ -204,7 +209,7 @@ fn taken(address: SocketAddr, Target { app, clients, .. }: &Target, error: &io::
 fn published(
     declared: &BTreeMap<Name, Exposure>,
     permitted: &Permitted,
-    alarms: &mut BTreeMap<(Name, u16), String>,
+    alarms: &mut BTreeMap<(Name, u16), HostAlarm>,
 ) -> BTreeMap<SocketAddr, Target> {
     let mut wanted = BTreeMap::new();
     for (
@@ -221,10 +226,10 @@ fn published(
         });
         for (&listen, &port) in published {
             if !permitted.ports.iter().any(|range| range.contains(&listen)) {
-                let alarm = format!(
-                    "app `{app}` cannot be published on port {listen}: the port is not allowed by \
-                     `ingress.ports`"
-                );
+                let alarm = HostAlarm::PortNotAllowed {
+                    app: app.clone(),
+                    port: listen,
+                };
                 alarms.insert((app.clone(), listen), alarm);
                 continue;
             }

@@ -1,7 +1,7 @@
 //! The source of an ingress's routes. A server reads them from its replica, and an agent receives them from a server.
 
 use crate::POLL_INTERVAL;
-use onward_node::{BoxFuture, CallError, Proposal, Proposer, Reader};
+use onward_node::{BoxFuture, CallError, Proposal, Proposer, Reader, differences};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::changes::Cursor;
 use onward_statemachine::deployments::instances::{self, Active, AppRoutes, Exposure, Ordinal};
@@ -51,6 +51,23 @@ impl Routing {
             .iter()
             .map(|(name, app)| (name.clone(), app.exposure.clone()))
             .collect()
+    }
+
+    /// Resolves once an app's exposure differs from that in this routing.
+    pub async fn exposures_changed(mut self, routes: &dyn Routes) {
+        let mut seen = self.revision;
+        loop {
+            routes.changed(seen).await;
+            seen = routes.revision();
+            let now = routes.routing();
+            let differs = |(name, app): (&Name, Option<&Arc<AppRoutes>>)| {
+                app.map(|app| &app.exposure) != self.apps.get(name).map(|app| &app.exposure)
+            };
+            if differences(&self.apps, &now.apps).any(differs) {
+                return;
+            }
+            self = now;
+        }
     }
 
     /// At most `count` replicas of an app, which are consecutive from a position that `turn` selects.

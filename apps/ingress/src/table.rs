@@ -1,4 +1,4 @@
-//! The routing table of one node: a snapshot of what the log says, never changed once it is made.
+//! The routing table of one node: what the log says, updated app by app.
 
 use crate::headers;
 use crate::load::{Gauge, Meter};
@@ -7,10 +7,11 @@ use crate::routes::Routing;
 use crate::sign_in::Rules;
 use crate::upstream::Upstream;
 use http::{HeaderMap, header};
+use onward_node::differences;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{HttpsOptions, Name, Protocol, Route, RouteOptions};
 use onward_statemachine::deployments::instances::{Active, AppRoutes, Availability, Ordinal};
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -35,18 +36,18 @@ const CHECKERS: [&str; 7] = [
 pub(crate) type Key = (Name, Ordinal, Revision);
 
 /// Where requests go, as of one revision.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(crate) struct Table {
-    /// The last change to deployments that it shows.
-    pub(crate) revision: Revision,
-    /// By host, longest path prefix first.
-    hosts: HashMap<String, Vec<(String, Target)>>,
+    /// What it was last updated from.
+    pub(crate) routing: Routing,
+    /// By host, in order of precedence.
+    hosts: HashMap<String, Vec<Target>>,
     apps: HashMap<Name, Arc<Entry>>,
     /// The domain below which every app has a name.
     domain: Option<String>,
 }
 
-/// One app. Tables share it for as long as it does not change.
+/// One app.
 pub(crate) struct Entry {
     routes: Arc<AppRoutes>,
     /// Its active HTTP instances.
@@ -59,7 +60,9 @@ pub(crate) struct Entry {
 
 #[derive(Debug, Clone)]
 struct Target {
+    path: String,
     app: Name,
+    declared: bool,
     released: bool,
 }
 
@@ -142,67 +145,62 @@ impl Entry {
 }
 
 impl Table {
-    pub(crate) fn new(routing: &Routing, domain: Option<String>, old: &Table, meter: &Meter) -> Self {
-        let mut apps = HashMap::new();
-        let mut routes = BTreeMap::new();
-        for (name, app) in routing.apps.iter() {
-            let entry = match old.apps.get(name) {
-                Some(entry) if Arc::ptr_eq(&entry.routes, app) => Arc::clone(entry),
-                other => Arc::new(Entry::new(name, app, other, meter)),
-            };
-            apps.insert(name.clone(), entry);
-            // A declaration takes a route from the release of another app.
-            for route in &app.released {
-                routes.entry(route).or_insert((name, true));
+    /// Replaces the apps that have changed, and returns the upstreams that are gone.
+    pub(crate) fn update(
+        &mut self,
+        routing: &Routing,
+        domain: Option<String>,
+        meter: &Meter,
+    ) -> Vec<Arc<Upstream>> {
+        let before = std::mem::replace(&mut self.routing, routing.clone());
+        self.domain = domain;
+        let mut dropped = Vec::new();
+        for (name, app) in differences(&before.apps, &routing.apps) {
+            let old = self.remove(name);
+            if let Some(app) = app {
+                self.insert(name, Entry::new(name, app, old.as_ref(), meter));
             }
-            routes.extend(
-                app.declared
-                    .iter()
-                    .map(|route| (route, (name, app.released.contains(route)))),
-            );
+            let kept: HashSet<_> = self.upstreams(name).iter().map(Arc::as_ptr).collect();
+            let known = old.iter().flat_map(|old| &old.upstreams);
+            dropped.extend(known.filter(|it| !kept.contains(&Arc::as_ptr(it))).cloned());
         }
-        let mut hosts: HashMap<String, Vec<(String, Target)>> = HashMap::new();
-        for (route, (app, released)) in routes {
-            let target = Target {
-                app: app.clone(),
-                released,
-            };
-            hosts
-                .entry(route.host.clone())
-                .or_default()
-                .push((route.path.clone(), target));
+        dropped
+    }
+
+    fn remove(&mut self, name: &Name) -> Option<Arc<Entry>> {
+        let entry = self.apps.remove(name)?;
+        for Route { host, .. } in entry.routes.declared.iter().chain(&entry.routes.released) {
+            if let Some(targets) = self.hosts.get_mut(host) {
+                targets.retain(|target| target.app != *name);
+                if targets.is_empty() {
+                    self.hosts.remove(host);
+                }
+            }
         }
-        for prefixes in hosts.values_mut() {
-            prefixes.sort_by_key(|(path, _)| std::cmp::Reverse(path.len()));
+        Some(entry)
+    }
+
+    fn insert(&mut self, name: &Name, entry: Entry) {
+        let AppRoutes {
+            declared, released, ..
+        } = &*entry.routes;
+        for route in BTreeSet::from_iter(declared.iter().chain(released)) {
+            let targets = self.hosts.entry(route.host.clone()).or_default();
+            targets.push(Target {
+                path: route.path.clone(),
+                app: name.clone(),
+                declared: declared.contains(route),
+                released: released.contains(route),
+            });
+            // A declaration takes a route from the release of another app.
+            targets
+                .sort_by(|a, b| (b.path.len(), b.declared, &a.app).cmp(&(a.path.len(), a.declared, &b.app)));
         }
-        Table {
-            revision: routing.revision,
-            hosts,
-            apps,
-            domain,
-        }
+        self.apps.insert(name.clone(), Arc::new(entry));
     }
 
     pub(crate) fn upstreams(&self, app: &Name) -> &[Arc<Upstream>] {
         self.apps.get(app).map_or(&[], |entry| &entry.upstreams)
-    }
-
-    /// The upstreams of this table that `new` does not have.
-    pub(crate) fn dropped_in(&self, new: &Table) -> Vec<Arc<Upstream>> {
-        let mut dropped = Vec::new();
-        for (app, entry) in &self.apps {
-            if new.apps.get(app).is_none_or(|new| !Arc::ptr_eq(entry, new)) {
-                let kept: HashSet<_> = new.upstreams(app).iter().map(Arc::as_ptr).collect();
-                dropped.extend(
-                    entry
-                        .upstreams
-                        .iter()
-                        .filter(|it| !kept.contains(&Arc::as_ptr(it)))
-                        .cloned(),
-                );
-            }
-        }
-        dropped
     }
 
     fn availability(&self, app: &Name) -> Availability {
@@ -225,8 +223,8 @@ impl Table {
         let routed = self
             .hosts
             .get(host)
-            .and_then(|prefixes| prefixes.iter().find(|(prefix, _)| covers(prefix, path)));
-        if let Some((_, target)) = routed {
+            .and_then(|targets| targets.iter().find(|target| covers(&target.path, path)));
+        if let Some(target) = routed {
             if !target.released
                 && (!self.upstreams(&target.app).is_empty() || self.availability(&target.app).is_dormant())
             {
@@ -395,12 +393,8 @@ mod tests {
             apps: Arc::new(apps.into()),
             ..Routing::default()
         };
-        let table = Table::new(
-            &routing,
-            Some("apps.test".into()),
-            &Table::default(),
-            &Meter::default(),
-        );
+        let mut table = Table::default();
+        table.update(&routing, Some("apps.test".into()), &Meter::default());
         let port = |host: &str, path: &str| match table.find(host, path, &HeaderMap::new()) {
             RouteMatch::Upstream(upstream, _) => Some(upstream.port()),
             _ => None,

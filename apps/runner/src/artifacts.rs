@@ -1,12 +1,13 @@
 //! The results of builds: found on this node, fetched from another node, or built.
 
+use crate::Settings;
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::failure::Failure;
+use crate::platform::Platform;
 use crate::scratch::Scratch;
 use crate::sources::{Code, Sources};
 use crate::team_limits;
-use crate::{ImageRegistry, Settings};
 use onward_node::Live;
 use onward_runner_builds::{BuildError, Builds, Dockerfile, Exchange, ImageOrder, Images, Origin, Runtimes};
 use onward_runner_detect::Language;
@@ -64,8 +65,7 @@ pub(crate) struct Artifacts {
     pub(crate) builds: Arc<Builds>,
     pub(crate) images: Images,
     pub(crate) exchange: Exchange,
-    /// Takes the place of `images` on a Kubernetes cluster.
-    pub(crate) registry: Option<Arc<dyn ImageRegistry>>,
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) environment: Arc<Environment>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) scratch: Scratch,
@@ -85,7 +85,7 @@ impl Artifacts {
 
     /// Builds these inputs, unless the result is here.
     pub(crate) async fn make(&self, code: Code<'_>, inputs: &Inputs) -> Result<Artifact, Failure> {
-        if let Some(registry) = &self.registry {
+        if let Some(registry) = self.platform.registry() {
             if inputs.recipe.produces_tree() {
                 return Err(Failure::permanent(
                     "Kubernetes runs only containers, but this app is not built as an image; add a Dockerfile, or give a \

@@ -41,7 +41,7 @@ impl Cleanup {
             task.set("rotating large logs");
             self.drivers.maintain().await;
             match self.disk_space.reclaim().await {
-                Ok(images) => task.set_alarms("apps", self.disk_space.alarm(images).await.into_iter()),
+                Ok(images) => task.set_alarms(self.disk_space.alarm(images).await),
                 Err(error) => show_error(&task, NAME, format!("cannot free disk space: {error}")),
             }
             if let Err(error) = self.remove_preview_data().await {

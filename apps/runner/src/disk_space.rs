@@ -4,6 +4,7 @@
 use crate::Link;
 use nix::sys::statvfs::statvfs;
 use onward_node::CallError;
+use onward_node::alarms::HostAlarm;
 use onward_runner_builds::{Builds, Images};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -75,14 +76,12 @@ impl DiskSpace {
     }
 
     /// The alarm if the container runtime's disk is still nearly full, given the result of [`Self::reclaim`].
-    pub(crate) async fn alarm(&self, images: Option<usize>) -> Option<String> {
+    pub(crate) async fn alarm(&self, images: Option<usize>) -> Option<HostAlarm> {
         images.filter(|images| *images > 0)?;
         let folder = self.images.folder().await?;
-        Some(format!(
-            "the container runtime's disk ({}) has only {} MiB free, and there are no old release images \
-             left to remove; check usage with `docker system df` and free space with `docker system prune`",
-            folder.display(),
-            shortage(&folder, FULL)? >> 20
-        ))
+        Some(HostAlarm::ImageDiskNearlyFull {
+            directory: folder.display().to_string(),
+            free_mib: shortage(&folder, FULL)? >> 20,
+        })
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::Link;
 use crate::failure::Failure;
+use crate::platform::Platform;
 use crate::private_names::{PrivateNames, name_of, variables_of};
 use onward_node::Unsealed;
 use onward_runner_drivers::Program;
@@ -29,6 +30,7 @@ fn detected_defaults(spec: &Spec, process: Option<&ProcessName>) -> BTreeMap<Str
 
 pub(crate) struct Environment {
     pub(crate) link: Arc<dyn Link>,
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) users: Users,
     pub(crate) teams: TeamUsers,
     pub(crate) names: Arc<PrivateNames>,
@@ -38,7 +40,7 @@ impl Environment {
     /// The user of an app's builds and files.
     pub(crate) async fn user(&self, app: &Name) -> Result<User, Failure> {
         // No code of the app runs on this machine.
-        if self.link.assignment().is_kubernetes {
+        if !self.platform.isolates_apps() {
             return Ok(User::own());
         }
         let default = self.users.ready().await?;

@@ -1,12 +1,12 @@
 //! Finds replicas that should be reachable only through the ingress, but listen on all addresses.
 
 use crate::Assignment;
+use onward_node::alarms::HostAlarm;
 use onward_runner_drivers::{InstanceId, Registry};
 use onward_statemachine::deployments::instances::State;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-const PROBLEM: &str = "listens on all addresses, so clients can bypass the ingress and its sign-in; make it listen on $HOST instead";
 /// Each check reads all of `/proc`.
 const CHECKS_PER_PASS: usize = 5;
 
@@ -16,7 +16,7 @@ pub(crate) struct Exposure(BTreeMap<InstanceId, Option<u16>>);
 
 impl Exposure {
     /// Checks each replica once, when it has begun to serve. Returns the current alarms.
-    pub(crate) async fn pass(&mut self, assignment: &Assignment, drivers: &Registry) -> Vec<String> {
+    pub(crate) async fn pass(&mut self, assignment: &Assignment, drivers: &Registry) -> Vec<HostAlarm> {
         self.0.retain(|id, _| assignment.instance(id).is_some());
         let mut unchecked = Vec::new();
         for app in assignment.apps.values() {
@@ -42,14 +42,17 @@ impl Exposure {
             self.0.insert(id.clone(), exposed.map(|address| address.port()));
             if exposed.is_some() {
                 drivers
-                    .append_log(id, &format!("onward: this replica {PROBLEM}\n"))
+                    .append_log(id, &format!("onward: this replica {}\n", HostAlarm::EXPOSED))
                     .await;
             }
         }
         let ports = BTreeMap::from_iter(self.0.iter().filter_map(|(id, port)| Some((&id.app, (*port)?))));
         ports
-            .iter()
-            .map(|(app, port)| format!("app `{app}` (port {port}) {PROBLEM}"))
+            .into_iter()
+            .map(|(app, port)| HostAlarm::Exposed {
+                app: app.clone(),
+                port,
+            })
             .collect()
     }
 }

@@ -7,6 +7,7 @@ use crate::backups::Frozen;
 use crate::environment::Environment;
 use crate::exposure::Exposure;
 use crate::failure::show_error;
+use crate::platform::Platform;
 use crate::team_limits::TeamLimits;
 use crate::{Assignment, Link, LocalIngress, Report, Settings, health};
 use onward_node::{CallError, Live, Task, Tasks};
@@ -100,6 +101,7 @@ pub(crate) struct Monitor {
     pub(crate) environment: Arc<Environment>,
     pub(crate) settings: Live<Settings>,
     pub(crate) frozen: Frozen,
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) usage: Live<BTreeMap<Name, Usage>>,
 }
 
@@ -112,7 +114,7 @@ impl Monitor {
         loop {
             let assignment = self.link.assignment();
             let mut alarms = Vec::new();
-            if self.drivers.are_local() {
+            if self.platform.isolates_apps() {
                 alarms.extend(
                     limits
                         .pass(&assignment, &self.environment.teams.cgroups, &self.drivers)
@@ -123,7 +125,7 @@ impl Monitor {
             if self.environment.users.requires_access() {
                 alarms.extend(exposure.pass(&assignment, &self.drivers).await);
             }
-            task.set_alarms("apps", alarms.into_iter());
+            task.set_alarms(alarms);
             match self.pass(&task, &mut histories).await {
                 Ok(()) if histories.is_empty() => task.set("no replicas to monitor"),
                 Ok(()) if histories.len() == 1 => task.set("monitoring 1 replica"),
@@ -159,7 +161,7 @@ impl Monitor {
         let mut handles: Vec<Handle> = replicas.iter().map(|it| it.handle.clone()).collect();
         let stats = self.drivers.stats(&handles).await;
         self.account(&assignment, &stats, histories);
-        handles.retain(|handle| histories[handle.id()].is_idle);
+        handles.retain(|handle| histories[handle.id()].is_idle && stats[handle.id()].process_count > 0);
         let connections = self.drivers.connections(&handles).await;
         let domain = self.ingress.domain();
         let mut checks = Vec::new();

@@ -4,6 +4,7 @@
 //! the system allows none, the variables have the address. Containers get the names from their engine.
 
 use crate::Assignment;
+use crate::platform::Platform;
 use onward_runner_host::files::write_in_place;
 use onward_runner_host::team_users::Team;
 use onward_runner_host::user::{HOSTS, User};
@@ -14,6 +15,7 @@ use std::fs;
 use std::io;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use tokio::sync::Mutex;
 
 /// The private names of this node.
@@ -24,18 +26,20 @@ pub(crate) struct PrivateNames {
     instances: PathBuf,
     /// The zone of the site, whose names are not an app's.
     zone: String,
+    platform: Arc<dyn Platform>,
     /// Whether the system lets a user see `hosts`, by the user's name.
     allowed: Mutex<BTreeMap<String, bool>>,
 }
 
 impl PrivateNames {
     /// `scope` tells the node from all others.
-    pub(crate) fn new(instances: &Path, scope: &str, zone: &str) -> Self {
+    pub(crate) fn new(instances: &Path, scope: &str, zone: &str, platform: Arc<dyn Platform>) -> Self {
         let digest = Sha256::digest(scope);
         PrivateNames {
             address: Ipv4Addr::new(127, digest[0] | 128, digest[1], digest[2].clamp(1, 254)),
             instances: instances.to_owned(),
             zone: zone.trim_end_matches('.').to_owned(),
+            platform,
             allowed: Mutex::default(),
         }
     }
@@ -43,7 +47,7 @@ impl PrivateNames {
     /// The private ports of the apps that a team knows: its own, and those that are shared with it.
     fn ports(&self, assignment: &Assignment, team: &str) -> Vec<(Name, u16)> {
         // Pods cannot reach private ports.
-        if assignment.is_kubernetes {
+        if !self.platform.isolates_apps() {
             return Vec::new();
         }
         let known = assignment.catalog.iter().filter(|(app, entry)| {
@@ -107,7 +111,7 @@ impl PrivateNames {
 
     /// The same user, who sees the app's private names if the system allows that.
     pub(crate) async fn show_to(&self, assignment: &Assignment, app: &Name, user: User) -> User {
-        if assignment.is_kubernetes
+        if !self.platform.isolates_apps()
             || assignment
                 .catalog
                 .values()

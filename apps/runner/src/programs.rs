@@ -3,6 +3,7 @@
 use crate::artifacts::{Artifact, Artifacts};
 use crate::data::AppData;
 use crate::failure::Failure;
+use crate::platform::Platform;
 use crate::private_names::PrivateNames;
 use crate::sources::Code;
 use crate::{AssignedRelease, DataLocation, Link, Settings};
@@ -25,6 +26,7 @@ pub(crate) struct Programs {
     pub(crate) names: Arc<PrivateNames>,
     pub(crate) data: Arc<AppData>,
     pub(crate) settings: Live<Settings>,
+    pub(crate) platform: Arc<dyn Platform>,
     /// Whether a setting specifies where instances listen, so that clients can reach them directly.
     pub(crate) exposes_instances: bool,
 }
@@ -77,15 +79,8 @@ impl Programs {
         let run = spec.run.clone();
         let address = self.local_address(app, spec.protocol);
         let assignment = self.link.assignment();
-        if assignment.is_kubernetes {
-            let uses_addons = assignment.catalog.get(app).is_some_and(|entry| entry.uses_addons);
-            if let Some(reason) = spec
-                .unsupported_on_kubernetes()
-                .or(uses_addons.then_some("cannot reach add-ons"))
-            {
-                return Err(Failure::permanent(format!("Kubernetes {reason}")));
-            }
-        }
+        let uses_addons = assignment.catalog.get(app).is_some_and(|entry| entry.uses_addons);
+        self.platform.admit(spec, uses_addons)?;
         if let Artifact::Tree(tree) = &made
             && spec.site.is_none()
         {

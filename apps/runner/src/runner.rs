@@ -13,6 +13,7 @@ use crate::lease::Leases;
 use crate::logs::LocalLogs;
 use crate::monitor::{Monitor, Usage};
 use crate::orders::{Offline, Orders};
+use crate::platform::{Machine, Platform};
 use crate::private_names::PrivateNames;
 use crate::programs::Programs;
 use crate::reconcile::Reconciler;
@@ -139,15 +140,25 @@ impl Runner {
         let scratch = Scratch {
             directory: directory.clone(),
         };
+        let exchange = match &kubernetes {
+            Some(kubernetes) => kubernetes.exchange.clone(),
+            None => Exchange::new(members, node, builds.clone(), images.clone()),
+        };
+        let platform: Arc<dyn Platform> = match kubernetes {
+            Some(kubernetes) => Arc::new(kubernetes),
+            None => Arc::new(Machine),
+        };
         let frozen = Frozen::default();
         let names = Arc::new(PrivateNames::new(
             &instances_directory(&directory),
             &scope,
             &config.zone,
+            platform.clone(),
         ));
         let environment = Arc::new(Environment {
             link: link.clone(),
             names: names.clone(),
+            platform: platform.clone(),
             users,
             teams,
         });
@@ -170,11 +181,8 @@ impl Runner {
             environment: environment.clone(),
             disk_space: disk_space.clone(),
             scratch: scratch.clone(),
-            exchange: match &kubernetes {
-                Some(kubernetes) => kubernetes.exchange.clone(),
-                None => Exchange::new(members, node, builds.clone(), images.clone()),
-            },
-            registry: kubernetes.as_ref().map(|kubernetes| kubernetes.registry.clone()),
+            exchange,
+            platform: platform.clone(),
             caches: directory.join(CACHES),
             runtimes: Runtimes::new(directory.join(RUNTIMES)),
             settings: settings.clone(),
@@ -185,7 +193,7 @@ impl Runner {
             node,
             instances: instances_directory(&directory),
             last_seen: Default::default(),
-            kubernetes: kubernetes.map(|kubernetes| kubernetes.cluster),
+            platform: platform.clone(),
         });
         let programs = Arc::new(Programs {
             link: link.clone(),
@@ -193,6 +201,7 @@ impl Runner {
             names: names.clone(),
             data: data.clone(),
             settings: settings.clone(),
+            platform: platform.clone(),
             exposes_instances: config.exposes_instances,
         });
         let commands = Arc::new(Commands {
@@ -260,6 +269,7 @@ impl Runner {
                 fetching: Default::default(),
             },
             checker: Checker {
+                platform: platform.clone(),
                 drivers: drivers.clone(),
                 ingress: ingress.clone(),
                 commands: commands.clone(),
@@ -275,6 +285,7 @@ impl Runner {
         let reconciler = Arc::new(Reconciler {
             link: link.clone(),
             drivers: drivers.clone(),
+            platform: platform.clone(),
             capacity: config.capacity,
             stopper: Stopper {
                 reports,
@@ -301,6 +312,7 @@ impl Runner {
                 ingress,
                 environment,
                 frozen,
+                platform,
             },
             cleanup: Cleanup {
                 drivers: drivers.clone(),

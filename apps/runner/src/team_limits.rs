@@ -1,6 +1,7 @@
 //! Keeps the limits of teams in force on this node, and reports when a team reaches one.
 
 use crate::Assignment;
+use onward_node::alarms::HostAlarm;
 use onward_runner_drivers::{InstanceId, Registry};
 use onward_runner_host::cgroups::{Cgroups, Limits, Violations};
 use onward_runner_host::team_users::Team;
@@ -16,8 +17,8 @@ struct Tracked {
     /// The limits that are in force.
     applied: Option<Limits>,
     violations: Violations,
-    /// By the name of the quota: when it was last reached, and the message.
-    reached: BTreeMap<&'static str, (Instant, String)>,
+    /// By the name of the quota: when it was last reached, and the alarm.
+    reached: BTreeMap<&'static str, (Instant, HostAlarm)>,
     /// The instances of the previous pass. One that the kernel has killed may no longer be assigned.
     instances: BTreeSet<InstanceId>,
 }
@@ -36,7 +37,7 @@ impl TeamLimits {
         assignment: &Assignment,
         cgroups: &Cgroups,
         drivers: &Registry,
-    ) -> Vec<String> {
+    ) -> Vec<HostAlarm> {
         let mut present: BTreeMap<&str, (&Team, BTreeSet<InstanceId>)> = BTreeMap::new();
         for (name, app) in assignment.apps.iter().filter(|(_, app)| !app.is_contained) {
             if let Some(team) = assignment.team(name) {
@@ -52,10 +53,10 @@ impl TeamLimits {
             }
             match cgroups.apply(&team.name, team.limits).error {
                 None => tracked.applied = Some(team.limits),
-                Some(error) => alarms.push(format!(
-                    "the quota of team `{}` is not enforced on this node: {error}",
-                    team.name
-                )),
+                Some(error) => alarms.push(HostAlarm::QuotaNotEnforced {
+                    team: team.name.clone(),
+                    error: error.to_string(),
+                }),
             }
         }
         for (name, tracked) in &mut self.teams {
@@ -68,13 +69,13 @@ impl TeamLimits {
             if !self.has_started {
                 tracked.violations = violations;
             }
-            for message in tracked.record(name, violations) {
+            for alarm in tracked.record(name, violations) {
                 for id in earlier.union(&tracked.instances) {
-                    drivers.append_log(id, &format!("onward: {message}\n")).await;
+                    drivers.append_log(id, &format!("onward: {alarm}\n")).await;
                 }
             }
             tracked.reached.retain(|_, (at, _)| at.elapsed() < ALARM_TIME);
-            alarms.extend(tracked.reached.values().map(|(_, message)| message.clone()));
+            alarms.extend(tracked.reached.values().map(|(_, alarm)| alarm.clone()));
         }
         self.teams.retain(|name, _| {
             let has_apps = assignment.catalog.values().any(|entry| entry.team == *name);
@@ -90,40 +91,46 @@ impl TeamLimits {
 
 impl Tracked {
     /// Describes the limits that were reached since the last call.
-    fn record(&mut self, team: &str, now: Violations) -> Vec<String> {
+    fn record(&mut self, team: &str, now: Violations) -> Vec<HostAlarm> {
         let before = std::mem::replace(&mut self.violations, now);
-        let mut messages = Vec::new();
-        for (quota, message) in reached(team, self.applied.unwrap_or_default(), before, now) {
-            self.reached.insert(quota, (Instant::now(), message.clone()));
-            messages.push(message);
+        let mut alarms = Vec::new();
+        for (quota, alarm) in reached(team, self.applied.unwrap_or_default(), before, now) {
+            self.reached.insert(quota, (Instant::now(), alarm.clone()));
+            alarms.push(alarm);
         }
-        messages
+        alarms
     }
 }
 
-/// The name of each quota that was reached between two readings, and a message about it.
+/// The name of each quota that was reached between two readings, and its alarm.
 pub(crate) fn reached(
     team: &str,
     limits: Limits,
     before: Violations,
     now: Violations,
-) -> Vec<(&'static str, String)> {
+) -> Vec<(&'static str, HostAlarm)> {
     let mut reached = Vec::new();
     if let Some(mib) = limits.memory_mib
         && now.killed_for_memory > before.killed_for_memory
     {
-        let message = format!(
-            "team `{team}` used {mib} MiB on one node, which is twice its quota `memory`, so the kernel killed a process"
-        );
-        reached.push(("memory", message));
+        reached.push((
+            "memory",
+            HostAlarm::TeamOutOfMemory {
+                team: team.to_owned(),
+                mib,
+            },
+        ));
     }
     if let Some(count) = limits.processes
         && now.refused_forks > before.refused_forks
     {
-        let message = format!(
-            "team `{team}` reached its quota `processes` ({count} on one node), so it could not start a process or a thread"
-        );
-        reached.push(("processes", message));
+        reached.push((
+            "processes",
+            HostAlarm::TeamOutOfProcesses {
+                team: team.to_owned(),
+                count,
+            },
+        ));
     }
     reached
 }

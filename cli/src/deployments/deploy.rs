@@ -1,17 +1,17 @@
 //! `onward deploy`, `rollback` and `rollout`: starting rollouts and inspecting them.
 
-use super::declare::{differences, with_settings_of};
+use super::declare::differences;
 use super::follow::{Wait, follow, serving};
 use super::reason::{brief, failures_view};
 use super::tables::{named, short};
 use super::upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
-use onward_api_client::client::Paging;
-use onward_api_client::wire::Stamped;
+use onward_api_client::client::Consistency;
 use onward_api_client::wire::Time;
-use onward_api_client::wire::latest::apps::App;
-use onward_api_client::wire::rollouts::{Kind, NewRelease, Queued, Rollout};
+use onward_api_client::wire::latest::apps::{App, Set};
+use onward_api_client::wire::rollouts::{AppCancel, AppDeploy, Kind, NewRelease, Queued, Rollout};
+use onward_api_client::wire::{self, Batch, Stamped};
 use serde_json::json;
 use std::path::{Path, PathBuf};
 
@@ -122,9 +122,6 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
         let nothing = || Failure::Refused(format!("cannot resume: app `{app}` has no rollout in progress"));
         return follow(session, app, rollout.ok_or_else(nothing)?, &arguments.wait).await;
     }
-    if arguments.first {
-        pause(session, app, true).await?;
-    }
     let reference = match (from, arguments.reference.clone()) {
         (Some(folder), None) => Some(upload::upload(session, app, folder).await?),
         (Some(_), Some(_)) => return Err(Failure::usage("--ref cannot be used when deploying a directory")),
@@ -132,9 +129,19 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
     };
     let is_named = reference.is_some();
     let queued = if arguments.rebuild {
+        if arguments.first {
+            pause(session, app, true).await?;
+        }
         let mut new = NewRelease::default();
         (new.rebuild, new.reference) = (true, reference);
         session.client.app_release(app, &new).await?
+    } else if arguments.first {
+        let found = session.client.app_get(app).await?.value;
+        let deploy = wire::Command::AppDeploy(AppDeploy {
+            app: app.to_owned(),
+            reference,
+        });
+        rollout_of(session, vec![set_paused(found, true), deploy]).await?
     } else {
         session.client.app_deploy(app, reference.as_deref()).await?
     };
@@ -204,10 +211,41 @@ async fn pause(session: &Session<'_>, app: &str, paused: bool) -> Result<Option<
     }))
 }
 
+fn set_paused(mut app: App, paused: bool) -> wire::Command {
+    app.spec.paused = paused;
+    wire::Command::AppSetFull(Set {
+        name: app.name,
+        spec: app.spec,
+        expect_revision: Some(app.modified),
+    })
+}
+
+/// Applies commands in one revision, so that an interrupted client leaves no app paused. Returns the rollout that they concern.
+async fn rollout_of(session: &Session<'_>, commands: Vec<wire::Command>) -> Result<Stamped<Queued>> {
+    let Stamped {
+        value,
+        revision,
+        age_ms,
+    } = session.client.batch(&Batch { commands }).await?;
+    let rollout = value.results.iter().find_map(|result| result["rollout"].as_u64());
+    let rollout =
+        rollout.ok_or_else(|| Failure::Refused("the server did not report a rollout".to_owned()))?;
+    Ok(Stamped {
+        value: Queued { rollout },
+        revision,
+        age_ms,
+    })
+}
+
 /// Cancels the current rollout.
 pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
-    let cancelled = session.client.app_cancel(app).await?;
-    pause(session, app, false).await?;
+    let cancelled = match session.client.app_get(app).await {
+        Ok(found) if found.value.spec.paused => {
+            let cancel = wire::Command::AppCancel(AppCancel { app: app.to_owned() });
+            rollout_of(session, vec![cancel, set_paused(found.value, false)]).await?
+        }
+        _ => session.client.app_cancel(app).await?,
+    };
     let serving = serving(session, app).await;
     session.output.done(&cancelled, |cancelled| {
         let number = cancelled.value.rollout;
@@ -218,59 +256,25 @@ pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
 /// Asks for a rollback and follows it.
 pub(crate) async fn rollback(session: &mut Session<'_>, arguments: Rollback) -> Result {
     let Rollback { app, release, wait } = arguments;
+    let before = session.client.app_get(&app).await;
     let queued = session.client.app_rollback(&app, release).await?;
-    if let Err(failure) = undo_settings(session, &app, queued.value.rollout).await {
-        session.output.message(&format!(
-            "{app}: could not roll back the app's configuration: {failure}"
-        ));
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(queued.revision));
+    if let (Ok(before), Ok(after)) = (before, client.app_get(&app).await) {
+        if after.value.modified == queued.revision {
+            let changes = differences(&json!(before.value.spec), &json!(after.value.spec));
+            session
+                .output
+                .message(&format!("{app}: configuration restored: {}", changes.join(", ")));
+        } else if after.value.needs_deploy {
+            session.output.message(&format!(
+                "{app}: the saved configuration is unchanged, and the next deploy applies it again"
+            ));
+        }
     }
     follow(session, &app, queued, &wait).await
-}
-
-/// Takes back the declaration too where a rollback undoes a change of settings alone: else the next change would bring that back.
-async fn undo_settings(session: &mut Session<'_>, app: &str, number: u64) -> Result {
-    let page = |limit| Paging {
-        limit: Some(limit),
-        cursor: None,
-    };
-    let rollouts = session.client.rollout_list(app, page(100)).await?.value.items;
-    let mut asked = rollouts
-        .iter()
-        .filter(|it| it.rollout <= number && !matches!(it.what, Kind::Restart { .. }));
-    let (Some(back), Some(undone)) = (asked.next(), asked.next()) else {
-        return Ok(());
-    };
-    let releases = session.client.release_list(app, page(200)).await?.value.items;
-    let release = |number| releases.iter().find(|release| Some(release.release) == number);
-    let Some(earlier) = release(back.release).filter(|_| back.commit == undone.commit) else {
-        return Ok(());
-    };
-    let declared = session.client.app_get(app).await?.value;
-    // What was declared since stays.
-    let is_released = match release(undone.release) {
-        Some(undone) => {
-            with_settings_of(&undone.spec, &declared.spec)?
-                == with_settings_of(&declared.spec, &declared.spec)?
-        }
-        None => undone.generation == declared.generation,
-    };
-    let spec = with_settings_of(&earlier.spec, &declared.spec)?;
-    let changes = differences(
-        &json!(with_settings_of(&declared.spec, &declared.spec)?),
-        &json!(spec),
-    );
-    if is_released && !changes.is_empty() {
-        session
-            .client
-            .app_set(app, &spec, Some(declared.modified))
-            .await?;
-        session.output.message(&format!(
-            "{app}: configuration restored from release {}: {}",
-            earlier.release,
-            changes.join(", ")
-        ));
-    }
-    Ok(())
 }
 
 async fn list(session: &mut Session<'_>, List { app, limit }: List) -> Result {

@@ -2,6 +2,7 @@
 
 use crate::shell::{Cell, Result, Session, Table, Tone, age, commands, duration, exact, examples, lasted};
 use clap::Args;
+use onward_api_client::client::Paging;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::alarms::{Alarm, NewSilence, Severity};
 use std::time::Duration;
@@ -60,8 +61,20 @@ pub struct Unsilence {
 }
 
 async fn list(session: &mut Session<'_>, List { target, limit }: List) -> Result {
-    let found = session.client.alarm_list(&target, limit).await?;
-    let (now, hidden) = (session.now, found.value.total - found.value.items.len() as u64);
+    let mut found = session.client.alarm_list(&target, limit).await?;
+    while found.value.items.len() < limit && found.value.next.is_some() {
+        let page = Paging {
+            limit: Some(limit - found.value.items.len()),
+            cursor: found.value.next.take(),
+        };
+        let more = session.client.alarm_page(&target, page).await?.value;
+        found.value.items.extend(more.items);
+        found.value.next = more.next;
+    }
+    let (now, hidden) = (
+        session.now,
+        found.value.total.saturating_sub(found.value.items.len() as u64),
+    );
     if found.value.total == 0 && !session.output.structured() {
         session.output.message("no alarms");
         return Ok(());

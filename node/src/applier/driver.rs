@@ -19,7 +19,7 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
             let term = (pass.status.role == Role::Leader).then_some(pass.status.term);
             if leadership.term.is_some_and(|(led, _)| Some(led) != term) {
                 applier.step_down();
-                pass.set_alarms("members", std::iter::empty());
+                pass.clear_alarms();
             }
             pass.led_for = leadership.observe(Instant::now(), term);
             let is_held = A::REACH == Reach::Outside && pass.read(recovery::is_drill);

@@ -1,6 +1,7 @@
 //! The node as an applier sees it during one pass.
 
 use super::Applier;
+use crate::alarms::Alarm;
 use crate::{ClusterStatus, Freshness, NodeContext, Proposal, ProposeError, Task};
 use onward_statemachine::{Actor, Command, Fault, Millis, Outcome, View};
 use std::fmt::Display;
@@ -70,8 +71,12 @@ impl Pass {
     }
 
     /// Replaces the applier's alarms. They end when this node's term as the leader does.
-    pub fn set_alarms(&self, topic: &'static str, texts: impl ExactSizeIterator<Item = String>) {
-        self.task.set_alarms(topic, texts);
+    pub fn set_alarms(&self, alarms: impl IntoIterator<Item: Into<Alarm>>) {
+        self.task.set_alarms(alarms);
+    }
+
+    pub fn clear_alarms(&self) {
+        self.task.set_alarms(None::<Alarm>);
     }
 
     /// Shows and logs a failure. A repeated failure is logged once a minute.

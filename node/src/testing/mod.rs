@@ -3,6 +3,7 @@
 //!
 //! Never in a product build: it has no log, no durability and no peers.
 
+mod counting;
 pub mod services;
 pub mod zones;
 
@@ -12,11 +13,13 @@ use crate::{
     Cluster, ClusterStatus, Freshness, Member, Members, Metric, NodeContext, Past, PastError, Proposal,
     ProposeError, Proposer, ReadError, Reader, Reading, Role, Serve, Stamp, Stream, Tasks,
 };
+use counting::CountingView;
 use onward_statemachine::apply::{ENVELOPE_BYTES_MAX, apply_envelope};
 use onward_statemachine::{
     Actor, Command, CommandId, Envelope, Fault, MemoryStore, Millis, NodeId, Outcome, Revision, Txn, View,
     backup, codec, history, system,
 };
+use std::cell::Cell;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
@@ -32,6 +35,7 @@ pub struct SingleNode {
 #[derive(Debug, Default)]
 struct State {
     store: MemoryStore,
+    rows_read: Cell<usize>,
     applied: u64,
     now: u64,
     ids: u64,
@@ -78,6 +82,47 @@ impl SingleNode {
     /// Reads one value out of its state.
     pub fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
         <dyn Reader>::read(self, read)
+    }
+
+    /// The number of rows that commands and reads have looked at since the last call.
+    pub fn take_rows_read(&self) -> usize {
+        self.state().rows_read.take()
+    }
+
+    /// Declares the apps `app-0`, `app-1`, and so on, each with a route.
+    pub fn declare_apps(&self, count: usize) {
+        for number in 0..count {
+            self.declare_app(&format!("app-{number}"), "./serve");
+        }
+    }
+
+    pub fn declare_app(&self, name: &str, run: &str) {
+        let spec = serde_json::json!({
+            "source": {"repository": "/srv/git/app", "reference": "main"}, "build_env": {}, "run": run,
+            "protocol": "Http", "env": {}, "routes": [{"host": format!("{name}.example"), "path": "/"}],
+            "health": {"probe": "Tcp", "interval_ms": 250, "timeout_ms": 2000, "deadline_ms": 30000},
+            "stop_grace_ms": 10000, "drain_ms": 30000,
+        });
+        self.accept_json(&serde_json::json!({"Apps": {"Set": {"name": name, "spec": spec}}}).to_string());
+    }
+
+    /// Checks that the pass after a change to one app reads no more rows in a site that is ten times as large.
+    pub async fn assert_incremental<A: Applier>(applier: impl Fn(&Arc<Self>) -> A) {
+        let mut rows = Vec::new();
+        for size in [10, 100] {
+            let node = SingleNode::newest();
+            node.declare_apps(size);
+            let mut applier = applier(&node);
+            node.run_once(&mut applier).await.expect("a pass");
+            node.declare_app("app-0", "./changed");
+            node.take_rows_read();
+            node.run_once(&mut applier).await.expect("a pass");
+            rows.push(node.take_rows_read());
+        }
+        assert!(
+            rows[0] > 0 && rows[1] <= rows[0],
+            "rows read with 10 and 100 apps: {rows:?}"
+        );
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -156,7 +201,8 @@ impl SingleNode {
             return Err(ProposeError::TooLarge { bytes, max });
         }
         let revision = Revision(state.applied + 1);
-        let mut txn = Txn::new(&state.store);
+        let store = CountingView(&state.store, &state.rows_read);
+        let mut txn = Txn::new(&store);
         let outcome = apply_envelope(&mut txn, revision, envelope)
             .map_err(|fault| ProposeError::Rejected(fault.to_string()))?;
         let changes = txn.into_changes();
@@ -200,7 +246,8 @@ impl Reader for SingleNode {
     }
 
     fn with_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>) {
-        if let Err(fault) = read(&self.state().store) {
+        let state = self.state();
+        if let Err(fault) = read(&CountingView(&state.store, &state.rows_read)) {
             panic!("the node stops: {fault}");
         }
     }

@@ -3,6 +3,7 @@
 use crate::plan::{Action, Agent, Server, Site};
 use crate::{Config, content, version_in};
 use onward_api_client::client::Client;
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Files, Member};
 use onward_statemachine::deployments::{agents, nodes};
@@ -39,7 +40,7 @@ impl Applier for Coordinator {
             return Ok(Next::new("idle"));
         };
         let site = pass.read(|view| self.site(pass, view, &upgrade, &steps));
-        pass.set_alarms("members", alarms(&site).into_iter());
+        pass.set_alarms(alarms(&site));
         if let Some(command) = self.next_command(pass, &site).await? {
             pass.propose(command).await?;
         }
@@ -174,17 +175,21 @@ fn read_agents(view: &dyn View, release: &str) -> Result<Vec<Agent>, Fault> {
     Ok(found)
 }
 
-fn alarms(site: &Site<'_>) -> Vec<String> {
+fn alarms(site: &Site<'_>) -> Vec<ServerAlarm> {
     let Upgrade {
         version,
         phase,
         content,
         ..
     } = site.upgrade;
-    let remedy = match phase {
-        Phase::Failed => "run `onward cluster upgrade resume` or `onward cluster upgrade rollback`",
-        Phase::Confirmed => "run `onward cluster upgrade resume` to retry",
-        _ => return Vec::new(),
+    if !matches!(phase, Phase::Failed | Phase::Confirmed) {
+        return Vec::new();
+    }
+    let failure = |node, problem: Option<&String>| ServerAlarm::UpgradeFailed {
+        version: version.to_string(),
+        node,
+        problem: problem.cloned(),
+        is_confirmed: *phase == Phase::Confirmed,
     };
     let nodes = site
         .servers
@@ -198,17 +203,14 @@ fn alarms(site: &Site<'_>) -> Vec<String> {
             ..
         }) = site.steps.get(&node)
         {
-            failures.push(format!("failed on node {node}: {problem}"));
+            failures.push(failure(Some(node), Some(problem)));
         }
     }
     if let Progress::Failed(problem) = content {
-        failures.push(format!("is incomplete: {problem}"));
+        failures.push(failure(None, Some(problem)));
     }
     if failures.is_empty() && *phase == Phase::Failed {
-        failures.push("has stopped".to_owned());
+        failures.push(failure(None, None));
     }
     failures
-        .iter()
-        .map(|failure| format!("the upgrade to {version} {failure}; {remedy}"))
-        .collect()
 }

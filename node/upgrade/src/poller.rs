@@ -2,6 +2,7 @@
 
 use crate::{Config, NODE_TIMEOUT_MS, Policy, digest_of};
 use onward_node::Files;
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::upgrades::{self, Options, Phase};
 use onward_statemachine::{Outcome, Stop};
@@ -42,8 +43,10 @@ impl Applier for Poller {
             let alarm = polled
                 .as_ref()
                 .err()
-                .map(|error| format!("cannot upgrade from upgrade.url: {error}"));
-            pass.set_alarms("members", alarm.into_iter());
+                .map(|error| ServerAlarm::UpgradeUnavailable {
+                    error: error.to_string(),
+                });
+            pass.set_alarms(alarm);
             self.due = Instant::now()
                 + if polled.is_ok() {
                     interval

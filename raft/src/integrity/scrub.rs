@@ -10,6 +10,8 @@
 use crate::node::core::NodeCore;
 use crate::platform::runtime::blocking;
 use crate::state::damage::Damage;
+use onward_node::alarms::ServerAlarm;
+use onward_statemachine::NodeId;
 use onward_statemachine::replica_hash::HashValue;
 use onward_statemachine::system::Mark;
 use std::ops::ControlFlow;
@@ -71,16 +73,15 @@ impl NodeCore {
         is_complete
     }
 
-    pub(crate) fn damage_alarm(&self) -> Option<String> {
-        let cause = match self.state.damage()? {
-            Damage::Altered { .. } => "its contents do not match the state hash".to_owned(),
-            Damage::Unreadable(error) => format!("it cannot be read ({error})"),
+    pub(crate) fn damage_alarm(&self) -> Option<ServerAlarm> {
+        let read_error = match self.state.damage()? {
+            Damage::Altered { .. } => None,
+            Damage::Unreadable(error) => Some(error),
         };
-        Some(format!(
-            "the database of node {} is damaged: {cause}; replace this server, or restore a backup if no server is \
-             intact",
-            self.id()
-        ))
+        Some(ServerAlarm::DatabaseDamaged {
+            node: NodeId(self.id()),
+            read_error,
+        })
     }
 
     /// The last mark, as this node reports it to the leader.

@@ -1,10 +1,11 @@
-//! The texts of alarms, which an operator has to act on, and of informational notes.
+//! Alarms, which an operator has to act on, and informational notes.
 
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
 use crate::platform::clock::Clock;
+use onward_node::alarms::ClusterAlarm;
 use onward_node::{ClusterStatus, Member, Role};
-use onward_statemachine::{Span, standby, upgrades};
+use onward_statemachine::{standby, upgrades};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
@@ -13,21 +14,20 @@ const SILENT_MS: u64 = 5_000;
 const CLOCK_LEAD_MS: u64 = 60_000;
 
 /// All alarms, the worst first.
-pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
+pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<ClusterAlarm> {
     let mut alarms = Vec::new();
     if !status.healthy && core.is_observer() {
-        alarms.push(format!(
-            "this observer has no contact with the active site's leader, and serves the data as of revision {}",
-            status.applied
-        ));
+        alarms.push(ClusterAlarm::ObserverCutOff {
+            applied: status.applied,
+        });
     } else if !status.healthy {
-        alarms.push("no quorum: writes fail until a majority of the members is reachable".to_owned());
+        alarms.push(ClusterAlarm::NoQuorum { node: status.node });
     }
     if core.counters.hash_disputed.load(Relaxed) > 0 {
-        alarms.push("the members hold different data, and no majority agrees on one version".to_owned());
+        alarms.push(ClusterAlarm::Diverged {});
     }
     if core.disk_space.shortage().is_some() {
-        alarms.push("writes are rejected because disk space is low; deletes are still allowed".to_owned());
+        alarms.push(ClusterAlarm::WritesRejected {});
     }
     alarms.extend(status.servers().flat_map(of_member));
     alarms.extend(of_clocks(core));
@@ -40,39 +40,26 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     alarms
 }
 
-fn of_clocks(core: &NodeCore) -> Vec<String> {
-    let skewed = core.clock.skewed().into_iter().map(|(id, offset_ms)| {
-        let way = if offset_ms > 0 { "ahead of" } else { "behind" };
-        format!(
-            "the clock on node {id} is wrong ({} {way} the other servers); synchronize it with NTP",
-            Span(offset_ms.unsigned_abs())
-        )
-    });
-    let mut alarms = Vec::from_iter(skewed);
+fn of_clocks(core: &NodeCore) -> Vec<ClusterAlarm> {
+    let skewed = core.clock.skewed().into_iter();
+    let mut alarms =
+        Vec::from_iter(skewed.map(|(id, offset_ms)| ClusterAlarm::ClockSkew { node: id, offset_ms }));
     let lead_ms = core.clock.lead_ms();
     if lead_ms > CLOCK_LEAD_MS {
-        alarms.push(format!(
-            "the cluster time is ahead of the servers' clocks (by {}); synchronize the clocks with NTP. If they \
-             are correct now, they catch up within {}",
-            Span(lead_ms),
-            Span(lead_ms.saturating_mul(4))
-        ));
+        alarms.push(ClusterAlarm::TimeAhead { lead_ms });
     }
     alarms
 }
 
 /// Only the leader knows how far an observer is.
-fn lagging(core: &NodeCore, status: &ClusterStatus, observer: &Member) -> Option<String> {
+fn lagging(core: &NodeCore, status: &ClusterStatus, observer: &Member) -> Option<ClusterAlarm> {
     let matched = observer.matched.filter(|_| status.role == Role::Leader)?;
     // Log time does not advance on an idle cluster.
     let now = core.clock.now().max(status.log_time);
     let lag_ms = core.state.read(|view| standby::lag_ms(view, matched, now));
-    (lag_ms > standby::LAG_ALARM_MS).then(|| {
-        format!(
-            "observer {} is {} s behind; a forced activation of the standby site could lose these writes",
-            observer.id,
-            lag_ms / 1000
-        )
+    (lag_ms > standby::LAG_ALARM_MS).then_some(ClusterAlarm::ObserverLag {
+        node: observer.id,
+        seconds: lag_ms / 1000,
     })
 }
 
@@ -116,14 +103,21 @@ fn held_by_setting(level: u32, max: u32, hold: u32) -> Option<String> {
     })
 }
 
-fn of_member(member: &Member) -> Vec<String> {
-    let id = member.id;
-    let disk = member.disk.filter(|disk| disk.nearly_full).map(|disk| {
-        let (free, reserve) = (disk.free_bytes >> 20, disk.reserve_bytes >> 20);
-        format!("the disk on node {id} is nearly full ({free} MiB free, {reserve} MiB reserved)")
-    });
+fn of_member(member: &Member) -> Vec<ClusterAlarm> {
+    let node = member.id;
+    let disk = member
+        .disk
+        .filter(|disk| disk.nearly_full)
+        .map(|disk| ClusterAlarm::DiskNearlyFull {
+            node,
+            free_mib: disk.free_bytes >> 20,
+            reserve_mib: disk.reserve_bytes >> 20,
+        });
     let silent = member.last_contact_ms.filter(|ms| *ms > SILENT_MS);
-    let silent = silent.map(|ms| format!("node {id} has not responded for {} s", ms / 1000));
+    let silent = silent.map(|ms| ClusterAlarm::Unresponsive {
+        node,
+        seconds: Some(ms / 1000),
+    });
     disk.into_iter().chain(silent).collect()
 }
 
@@ -159,12 +153,11 @@ fn held_down(level: u32, max: u32, members: &[Member], heard_out: bool) -> Optio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_statemachine::NodeId;
 
     /// A member that knows this level, or has not reported; without a URL, a reserved place whose node has not come.
     fn member(id: u64, http_url: &str, feature_level_max: Option<u32>) -> Member {
         Member {
-            id: NodeId(id),
+            id: onward_statemachine::NodeId(id),
             peer_address: String::new(),
             http_url: http_url.to_owned(),
             voter: true,

@@ -5,6 +5,7 @@ use crate::node::core::NodeCore;
 use crate::node::disk_space::{Measured, Stage};
 use crate::node::{alarms, metrics};
 use crate::types::{PeerNode, TypeConfig, revision_of};
+use onward_node::alarms::ServerAlarm;
 use onward_node::membership::{Activation, Change, ChangeError, Changed, JoinStep, UnderWay};
 use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
 use onward_statemachine::{NodeId, Revision, history, retention, system};
@@ -83,7 +84,7 @@ impl Cluster for NodeCluster {
         Box::pin(self.0.make_change(change, deadline_ms))
     }
 
-    fn damage_alarm(&self) -> Option<String> {
+    fn damage_alarm(&self) -> Option<ServerAlarm> {
         self.0.damage_alarm()
     }
 

@@ -43,7 +43,7 @@ pub(crate) async fn run(
         tls.with(|listener| async move { connections(&listener, Some(acceptor), responder, task).await });
     let alarms = async {
         loop {
-            task.set_alarms("zones", responder.get().lookup.resolver.alarms().into_iter());
+            task.set_alarms(responder.get().lookup.resolver.alarms());
             sleep(ALARMS_EVERY).await;
         }
     };

@@ -1,6 +1,6 @@
 //! Checks a command against a caller's permissions.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::command::{Refusal, check_count};
 use super::grants::{Grants, Objects};

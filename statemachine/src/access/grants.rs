@@ -1,6 +1,6 @@
 //! A caller's permissions: the rules of all their roles, and checks against those rules.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::query::Permissions;
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};

@@ -1,6 +1,6 @@
 //! The permissions that pushes need beyond `write` on the app that owns the repository. They depend on the state.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::authorize::reading;
 use super::grants::{Grants, Objects};

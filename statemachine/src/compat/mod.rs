@@ -13,6 +13,7 @@ mod registration;
 pub(crate) mod replies;
 mod source;
 pub(crate) mod storage_key;
+pub mod wording;
 
 pub use registration::BasicDeclaration;
 pub use source::Source;

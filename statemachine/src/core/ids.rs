@@ -132,9 +132,8 @@ impl fmt::Display for NodeId {
     }
 }
 
-/// An invalid name. The `field` and `rule` texts that `decide` passes in are frozen: see `core::wording`.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{}", super::wording::reword(&self.stored_text()))]
+/// An invalid name. The `field` and `rule` texts that `decide` passes in are frozen: see `compat::wording`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum NameError {
     /// Too short or too long.
     Length {
@@ -153,7 +152,7 @@ pub enum NameError {
 }
 
 impl NameError {
-    /// The message as stored inside other refusals. These texts are frozen: see `core::wording`.
+    /// The message as stored inside other refusals. These texts are frozen: see `compat::wording`.
     pub(crate) fn stored_text(&self) -> String {
         match self {
             Self::Length { field, length, max } => format!("{field} has {length} bytes; it takes 1 to {max}"),

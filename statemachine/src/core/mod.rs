@@ -14,7 +14,6 @@ mod store;
 mod table;
 mod txn;
 mod violation;
-pub mod wording;
 
 pub use command::DiskEffect;
 pub(crate) use command::Properties;

@@ -1,22 +1,17 @@
 //! Which apps and nodes have changed since a revision, for components that keep a view of deployments in memory.
 
+use super::addons;
 use super::apps::{self, App, Name};
-use crate::Event;
 use crate::core::{Fault, Revision, View};
-use crate::log::{journal, system};
+use crate::{Event, log, teams};
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::ControlFlow;
-
-/// Beyond this many revisions, reading all apps again is faster than reading the event log.
-const REVISIONS_MAX: u64 = 20_000;
 
 /// The position of a reader of changes. The default has seen nothing.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Cursor {
-    /// The last change to deployments. Unlike `applied`, it is the same on every server that has this state.
+    /// The last change to deployments. Unlike the applied revision, it is the same on every server that has this state.
     pub changed: Revision,
-    pub applied: Revision,
-    pub feature_level: u32,
+    pub position: log::Cursor,
 }
 
 #[derive(Debug, Default)]
@@ -29,6 +24,11 @@ pub struct Changes {
 }
 
 impl Changes {
+    /// Whether `apps` has all apps.
+    pub fn is_everything(&self) -> bool {
+        self.removed.is_none()
+    }
+
     /// The apps that a reader who knows `known` has to drop.
     pub fn removed<'a>(&self, known: impl Iterator<Item = &'a Name>) -> Vec<Name> {
         match &self.removed {
@@ -44,66 +44,132 @@ impl Changes {
 impl Cursor {
     /// Moves the cursor to the revision of `view`. Returns `None` if no deployment has changed.
     pub fn advance(&mut self, view: &dyn View) -> Result<Option<Changes>, Fault> {
-        let gate = system::gate(view)?;
-        let now = Cursor {
-            changed: super::changed(view)?,
-            applied: system::clock(view)?.revision,
-            feature_level: gate.feature_level,
-        };
-        let before = std::mem::replace(self, now);
-        if (before.changed, before.feature_level) == (now.changed, now.feature_level) {
+        let changed = super::changed(view)?;
+        let mut affected = Affected::default();
+        let is_logged = self
+            .position
+            .advance(view, Some(changed), |event| affected.add(event))?;
+        if std::mem::replace(&mut self.changed, changed) == changed && is_logged {
             return Ok(None);
         }
-        let is_logged = before.feature_level == now.feature_level
-            && before.applied.0 + 1 >= gate.journal_floor.0
-            && now
-                .changed
-                .0
-                .checked_sub(before.applied.0)
-                .is_some_and(|count| count <= REVISIONS_MAX);
-        if is_logged && let Some(changes) = logged(view, before.applied, now.changed)? {
-            return Ok(Some(changes));
-        }
-        let all = apps::list(view, None, usize::MAX)?.items.into_iter();
-        Ok(Some(Changes {
-            apps: all.collect(),
-            removed: None,
-            has_nodes: true,
-        }))
+        affected.is_everything |= !is_logged;
+        affected.read(view).map(Some)
     }
 }
 
-/// The changes in the event log; `None` if one of them may concern any app.
-fn logged(view: &dyn View, after: Revision, to: Revision) -> Result<Option<Changes>, Fault> {
-    let mut changes = Changes::default();
-    let mut names = BTreeSet::new();
-    let mut concerns_all = false;
-    journal::visit(view, after, to, |_, record, _| {
-        for event in &record.events {
-            match event {
-                Event::Nodes(_) | Event::Agents(_) => changes.has_nodes = true,
-                Event::Teams(_) | Event::Addons(_) => concerns_all = true,
-                _ => names.extend(app_of(event).filter(|app| !names.contains(*app)).cloned()),
+/// What some events have affected.
+#[derive(Debug, Default)]
+pub struct Affected {
+    apps: BTreeSet<Name>,
+    /// The apps whose add-ons have changed. Their service apps, environments and previews depend on those.
+    addon_owners: BTreeSet<Name>,
+    has_nodes: bool,
+    pub is_everything: bool,
+}
+
+impl Affected {
+    pub fn add(&mut self, event: &Event) {
+        match event {
+            Event::Nodes(_) | Event::Agents(_) => self.has_nodes = true,
+            Event::Teams(teams::Event::Assigned { object, .. }) => {
+                if object.kind == teams::Owned::App {
+                    self.apps.insert(Name(object.name.clone()));
+                }
+            }
+            Event::Teams(teams::Event::Shared { app, .. }) => drop(self.apps.insert(app.clone())),
+            // Quotas apply to many apps, and a removed add-on no longer names its service app.
+            Event::Teams(_) | Event::Addons(addons::Event::Removed { .. }) => self.is_everything = true,
+            Event::Addons(event) => drop(self.addon_owners.insert(event.app().clone())),
+            _ => {
+                if let Some(app) = app_of(event).filter(|app| !self.apps.contains(app)) {
+                    self.apps.insert(app.clone());
+                }
             }
         }
-        Ok(if concerns_all {
-            ControlFlow::Break(())
-        } else {
-            ControlFlow::Continue(())
-        })
-    })?;
-    if concerns_all {
-        return Ok(None);
     }
-    let mut removed = Vec::new();
-    for name in names {
-        match apps::get(view, &name)? {
-            Some(row) => drop(changes.apps.insert(name, row)),
-            None => removed.push(name),
+
+    /// Reads the affected apps.
+    pub fn read(mut self, view: &dyn View) -> Result<Changes, Fault> {
+        if self.is_everything {
+            return Ok(Changes {
+                apps: apps::list(view, None, usize::MAX)?.items.into_iter().collect(),
+                removed: None,
+                has_nodes: true,
+            });
+        }
+        for owner in self.addon_owners {
+            let services = addons::of_app(view, &owner)?.into_iter();
+            self.apps
+                .extend(services.filter_map(|(_, row)| Some(row.service?.app)));
+            self.apps
+                .extend(apps::children(view, &owner)?.into_iter().map(|(child, _)| child));
+            self.apps.insert(owner);
+        }
+        let mut found = BTreeMap::new();
+        let mut removed = Vec::new();
+        for name in self.apps {
+            match apps::get(view, &name)? {
+                Some(row) => drop(found.insert(name, row)),
+                None => removed.push(name),
+            }
+        }
+        Ok(Changes {
+            apps: found,
+            removed: Some(removed),
+            has_nodes: self.has_nodes,
+        })
+    }
+}
+
+/// A value for some of the apps, which is read again only when its app has changed.
+#[derive(Debug)]
+pub struct PerApp<T> {
+    cursor: Cursor,
+    values: BTreeMap<Name, T>,
+}
+
+impl<T> Default for PerApp<T> {
+    fn default() -> Self {
+        PerApp {
+            cursor: Cursor::default(),
+            values: BTreeMap::new(),
         }
     }
-    changes.removed = Some(removed);
-    Ok(Some(changes))
+}
+
+impl<T> PerApp<T> {
+    /// Calls `read` for each app that has changed. Returns `false` if that concerned only existing apps without a value.
+    pub fn refresh(
+        &mut self,
+        view: &dyn View,
+        mut read: impl FnMut(&Name, App) -> Result<Option<T>, Fault>,
+    ) -> Result<bool, Fault> {
+        let Some(changes) = self.cursor.advance(view)? else {
+            return Ok(false);
+        };
+        let removed = changes.removed(self.values.keys());
+        let mut has_changed = changes.is_everything() || !removed.is_empty();
+        for name in removed {
+            self.values.remove(&name);
+        }
+        for (name, row) in changes.apps {
+            has_changed |= self.values.remove(&name).is_some();
+            if let Some(value) = read(&name, row)? {
+                self.values.insert(name, value);
+                has_changed = true;
+            }
+        }
+        Ok(has_changed)
+    }
+
+    pub fn values(&self) -> &BTreeMap<Name, T> {
+        &self.values
+    }
+
+    /// The last change to deployments that the values include.
+    pub fn revision(&self) -> Revision {
+        self.cursor.changed
+    }
 }
 
 /// The app that an event affects, directly or through one of its parts.

@@ -1,6 +1,7 @@
 //! The log: its entries, their retention, and the hashes and backups of the whole state.
 
 pub mod backup_checksum;
+mod cursor;
 mod envelope;
 pub mod history;
 pub mod idempotency;
@@ -11,4 +12,5 @@ pub mod retention;
 pub mod standby;
 pub mod system;
 
+pub use cursor::Cursor;
 pub use envelope::{Envelope, Outcome};

@@ -487,6 +487,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if gate.feature_level < retention::FEATURE_LEVEL && level >= retention::FEATURE_LEVEL {
                 retention::begin(txn);
             }
+            if (gate.feature_level + 1..=level).contains(&crate::deployments::INDEXES_FEATURE_LEVEL) {
+                crate::deployments::build_indexes(txn)?;
+            }
             gate.feature_level = level;
         }
         Event::JournalCompacted { below } => {

@@ -15,5 +15,10 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
             violations.push(Violation::new("secrets", what));
         }
     }
+    let counted = super::query::count_bytes(view)? as u64;
+    if let Some(recorded) = BYTES.get(view, &())?.filter(|recorded| *recorded != counted) {
+        let what = format!("the secrets take {counted} bytes, but their size is recorded as {recorded}");
+        violations.push(Violation::new("secrets", what));
+    }
     Ok(())
 }

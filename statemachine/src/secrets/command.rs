@@ -149,12 +149,11 @@ fn named(error: NameError) -> Stop<Refusal> {
     Stop::Refuse(Refusal::Name(error))
 }
 
-fn check_size<'a>(secrets: impl Iterator<Item = (&'a String, &'a Vec<u8>)>) -> Result<(), Stop<Refusal>> {
-    let bytes = secrets.map(|(name, sealed)| name.len() + sealed.len()).sum();
-    match bytes <= BYTES_MAX {
-        true => Ok(()),
-        false => refuse(Refusal::TooMuch { bytes }),
+fn check_size(bytes: usize) -> Result<(), Stop<Refusal>> {
+    if bytes > BYTES_MAX {
+        return refuse(Refusal::TooMuch { bytes });
     }
+    Ok(())
 }
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
@@ -170,7 +169,12 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             if changed != *expect || !secrets.iter().map(|(name, _)| name).eq(sealed.keys()) {
                 return refuse(Refusal::Outdated);
             }
-            check_size(sealed.iter())?;
+            check_size(
+                sealed
+                    .iter()
+                    .map(|(name, sealed)| name.len() + sealed.len())
+                    .sum(),
+            )?;
             Event::KeySet {
                 by_servers: by_servers.clone(),
                 by_recovery: by_recovery.clone(),
@@ -300,7 +304,7 @@ fn check_others(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
 }
 
 /// Checks a new value of a secret, and says whether it differs from the stored one.
-fn check_new(view: &dyn View, name: &String, sealed: &Vec<u8>, key: Revision) -> Result<bool, Stop<Refusal>> {
+fn check_new(view: &dyn View, name: &str, sealed: &[u8], key: Revision) -> Result<bool, Stop<Refusal>> {
     check_label_key("name", name).map_err(named)?;
     match sealing_key(view)? {
         None => return refuse(Refusal::NoKey),
@@ -311,10 +315,7 @@ fn check_new(view: &dyn View, name: &String, sealed: &Vec<u8>, key: Revision) ->
         return Ok(false);
     }
     check_seed(view, name)?;
-    let others = all(view)?;
-    let others = others.iter().filter(|(other, _)| other != name);
-    let others = others.map(|(name, secret)| (name, &secret.sealed));
-    check_size(others.chain([(name, sealed)]))?;
+    check_size(super::query::bytes_with(view, name, Some(sealed))?)?;
     Ok(true)
 }
 

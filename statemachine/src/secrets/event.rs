@@ -53,8 +53,21 @@ fn put(txn: &mut Txn<'_>, ctx: &Context, name: &String, sealed: &[u8]) -> Result
         created: before.map_or(ctx.revision, |secret| secret.created),
         modified: ctx.revision,
     };
-    SECRETS.put(txn, name, &secret);
+    write(txn, name, Some(&secret))?;
     touch(txn, ctx)
+}
+
+/// Stores or removes a secret, and updates the size of all.
+fn write(txn: &mut Txn<'_>, name: &String, secret: Option<&Secret>) -> Result<(), Fault> {
+    if crate::system::gate(txn)?.feature_level >= BYTES_FEATURE_LEVEL {
+        let bytes = super::query::bytes_with(txn, name, secret.map(|secret| &secret.sealed[..]))?;
+        BYTES.put(txn, &(), &(bytes as u64));
+    }
+    match secret {
+        Some(secret) => SECRETS.put(txn, name, secret),
+        None => SECRETS.delete(txn, name),
+    }
+    Ok(())
 }
 
 fn touch(txn: &mut Txn<'_>, ctx: &Context) -> Result<(), Fault> {
@@ -77,7 +90,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 let secret = secret
                     .ok_or_else(|| Fault::invariant("cannot re-encrypt a secret that does not exist"))?;
                 let sealed = sealed.clone();
-                SECRETS.put(txn, name, &Secret { sealed, ..secret });
+                write(txn, name, Some(&Secret { sealed, ..secret }))?;
             }
             let key = SealingKey {
                 by_servers: by_servers.clone(),
@@ -110,7 +123,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             OF_SERVERS.put(txn, &(), &known);
         }
         Event::Removed { name } => {
-            SECRETS.delete(txn, name);
+            write(txn, name, None)?;
             if is_discardable(name) {
                 let mut known = OF_SERVERS.get(txn, &())?.unwrap_or_default();
                 if known.kept.remove(name) {

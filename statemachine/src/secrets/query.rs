@@ -76,3 +76,20 @@ pub(super) fn is_seed(view: &dyn View, name: &str) -> Result<bool, Fault> {
 pub fn all(view: &dyn View) -> Result<Vec<(String, Secret)>, Fault> {
     SECRETS.list(view, &Range::all(), BYTES_MAX)
 }
+
+/// The size of all secrets with their names, if `name` had the value `sealed`, or were removed.
+pub(super) fn bytes_with(view: &dyn View, name: &str, sealed: Option<&[u8]>) -> Result<usize, Fault> {
+    let total = match BYTES.get(view, &())? {
+        Some(total) => total as usize,
+        None => count_bytes(view)?,
+    };
+    let old = get(view, name)?.map_or(0, |secret| name.len() + secret.sealed.len());
+    Ok(total - old + sealed.map_or(0, |sealed| name.len() + sealed.len()))
+}
+
+pub(super) fn count_bytes(view: &dyn View) -> Result<usize, Fault> {
+    Ok(all(view)?
+        .iter()
+        .map(|(name, secret)| name.len() + secret.sealed.len())
+        .sum())
+}

@@ -57,8 +57,12 @@ pub(super) const SECRETS: Table<String, Secret> = Table::new(keys::SECRETS, "sec
 pub(super) const OF_SERVERS: Table<(), OfServers> =
     Table::new(keys::SECRETS_OF_SERVERS, "secrets of servers");
 
+/// The size of all secrets with their names. The first change at [`BYTES_FEATURE_LEVEL`] creates the row.
+pub(super) const BYTES: Table<(), u64> = Table::new(keys::SECRET_BYTES, "secret bytes");
+pub(super) const BYTES_FEATURE_LEVEL: u32 = 12;
+
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&SEALING_KEY, &SECRETS, &OF_SERVERS];
+pub(crate) const TABLES: Tables = &[&SEALING_KEY, &SECRETS, &OF_SERVERS, &BYTES];
 
 /// Whether a secret that the servers keep belongs to an object that can be removed.
 pub(super) fn is_discardable(name: &str) -> bool {

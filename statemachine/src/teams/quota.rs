@@ -10,7 +10,7 @@ use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::{self, Name, Spec};
 use crate::deployments::{addons, instances, releases};
-use crate::{files, secrets, settings};
+use crate::{files, follow_up, secrets, settings};
 use std::collections::BTreeSet;
 
 const MIB: u64 = 1 << 20;
@@ -49,11 +49,23 @@ pub fn add_default_limits(view: &dyn View, app: &Name, spec: &mut Spec) -> Resul
 }
 
 impl Usage {
-    fn add_app(&mut self, spec: &Spec, memory_max_mib: Option<u32>) {
-        self.apps += 1;
-        if spec.site.is_some() {
-            return;
+    /// Adds an app that may run with any of `specs`.
+    fn add_app<'a>(&mut self, specs: impl Iterator<Item = &'a Spec>, memory_max_mib: Option<u32>) {
+        let mut most = Usage::default();
+        for spec in specs.filter(|spec| spec.site.is_none()) {
+            let mut usage = Usage::default();
+            usage.add_replicas(spec, memory_max_mib);
+            most.replicas = most.replicas.max(usage.replicas);
+            most.memory_mib = most.memory_mib.max(usage.memory_mib);
+            most.cpu_milli = most.cpu_milli.max(usage.cpu_milli);
         }
+        self.apps += 1;
+        self.replicas += most.replicas;
+        self.memory_mib += most.memory_mib;
+        self.cpu_milli += most.cpu_milli;
+    }
+
+    fn add_replicas(&mut self, spec: &Spec, memory_max_mib: Option<u32>) {
         for name in spec.process_names() {
             let process = spec.process(&name);
             let count = u64::from(match spec.scale {
@@ -84,9 +96,12 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
                     if let Some((_, release)) = releases::newest(view, &app)? {
                         row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
                     }
-                    add_default_limits(view, &app, &mut row.spec)?;
-                    add_released_reservations(view, &app, &mut row.spec)?;
-                    usage.add_app(&row.spec, memory_max_mib);
+                    let mut earlier = rolled_back_to(view, &app)?.map(|spec| spec.as_declared(&row.spec));
+                    for spec in earlier.iter_mut().chain([&mut row.spec]) {
+                        add_default_limits(view, &app, spec)?;
+                        add_released_reservations(view, &app, spec)?;
+                    }
+                    usage.add_app(earlier.iter().chain([&row.spec]), memory_max_mib);
                 }
                 for prefix in HOLDERS {
                     for holder in files::holders(view, &format!("{prefix}{app}/"))? {
@@ -104,6 +119,28 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
     }
     usage.storage_mib = bytes.div_ceil(MIB);
     Ok(usage)
+}
+
+/// The spec of the release that an app was rolled back to. It runs with its own processes and limits, whatever is declared.
+fn rolled_back_to(view: &dyn View, app: &Name) -> Result<Option<Spec>, Fault> {
+    let Some(serving) = instances::serving(view, app)? else {
+        return Ok(None);
+    };
+    let rollout = serving
+        .rollout
+        .map(|number| instances::rollout(view, app, number));
+    let number = match rollout.transpose()?.flatten() {
+        Some(rollout) if rollout.kind == instances::Kind::Rollback => rollout.release,
+        _ => serving
+            .release
+            .filter(|release| serving.good.last() != Some(release)),
+    };
+    match number {
+        Some(number) if follow_up::is_enabled(view)? => {
+            Ok(releases::get(view, app, number)?.map(|row| row.spec))
+        }
+        _ => Ok(None),
+    }
 }
 
 /// Replicas reserve what their release says, while their number changes without a deploy.

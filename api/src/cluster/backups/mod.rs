@@ -17,6 +17,7 @@ use axum::response::Response;
 use bytes::Bytes;
 use futures::stream;
 use http::{HeaderValue, header};
+use onward_node::alarms::ServerAlarm;
 use onward_node::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
 use onward_statemachine::NodeId;
 use onward_statemachine::recovery;
@@ -75,7 +76,7 @@ async fn backups(app: App, Params(Whose { view }): Params<Whose>) -> Answer {
 
 /// The alarm for scheduled backups, as this node knows them. Only the leader, which takes them, knows whether they are
 /// late: a node with a directory of its own has no backups there before it has led.
-pub(crate) fn alarm(app: &App, leads: bool) -> Option<String> {
+pub(crate) fn alarm(app: &App, leads: bool) -> Option<ServerAlarm> {
     let schedule = app.dependencies.schedule.as_ref()?;
     let is_drill = app.dependencies.reader.read(recovery::is_drill);
     alarm_of(&schedule.status()?, leads && !is_drill)
@@ -93,21 +94,21 @@ pub(crate) fn local_destination(app: &App) -> Option<String> {
     })
 }
 
-fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<String> {
-    let (destination, age_s) = (&status.destination, status.last_success_age_ms / 1000);
-    let last = match status.newest {
-        Some(_) => format!("the latest backup is {age_s} s old"),
-        None => "no backup exists yet".to_owned(),
-    };
-    if let Some(error) = &status.error {
-        return Some(format!(
-            "scheduled backups to {destination} are failing ({last}): {error}"
-        ));
+fn alarm_of(status: &ScheduleStatus, leads: bool) -> Option<ServerAlarm> {
+    let destination = status.destination.clone();
+    let age_s = status.newest.as_ref().map(|_| status.last_success_age_ms / 1000);
+    if let Some(error) = status.error.clone() {
+        return Some(ServerAlarm::BackupsFailing {
+            destination,
+            age_s,
+            error,
+        });
     }
-    let late = leads && status.last_success_age_ms > status.interval_ms.saturating_mul(2);
-    late.then(|| {
-        let interval_s = status.interval_ms / 1000;
-        format!("scheduled backups to {destination} are overdue: {last}, and the interval is {interval_s} s")
+    let is_late = leads && status.last_success_age_ms > status.interval_ms.saturating_mul(2);
+    is_late.then_some(ServerAlarm::BackupsOverdue {
+        destination,
+        age_s,
+        interval_s: status.interval_ms / 1000,
     })
 }
 
@@ -218,6 +219,7 @@ mod tests {
 
     #[test]
     fn schedules_that_fail_or_are_late_are_alarms() {
+        let alarm_of = |status: &ScheduleStatus, leads| Some(alarm_of(status, leads)?.to_string());
         let mut status = ScheduleStatus {
             destination: "/srv/backup".to_owned(),
             interval_ms: 60_000,

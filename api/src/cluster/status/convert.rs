@@ -77,7 +77,12 @@ impl ConvertFrom<ClusterStatus> for Status {
             agreed: status.agreed.0,
             oldest: status.oldest.0,
             journal_bytes: status.journal_bytes,
-            alarms: [status.alarms.as_slice(), &status.notes].concat(),
+            alarms: status
+                .alarms
+                .iter()
+                .map(ToString::to_string)
+                .chain(status.notes.clone())
+                .collect(),
             notes: status.notes,
             feature_level: status.feature_level,
             feature_level_max: status.feature_level_max,

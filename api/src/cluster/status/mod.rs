@@ -3,30 +3,33 @@
 mod convert;
 mod own;
 
-use crate::access::endings;
 use crate::access::exposure::access_open;
 use crate::cluster::view::of_leader;
 use crate::cluster::{backups, certificates};
 use crate::convert::{ConvertFrom, time};
-use crate::deployments::apps::condition;
 use crate::server::answer::{Answer, ReadResult, document};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Nothing, query};
 use crate::server::problem::{self, NOT_READY, Problem};
 use crate::server::redaction::Redaction;
-use crate::server::request::Params;
+use crate::server::request::{Fresh, Params};
 use crate::summary::{self, metrics};
-use crate::wire::summary::Summary;
-use crate::wire::{ProblemCode, cluster as wire};
+use crate::wire::{ProblemCode, cluster as wire, summary as wire_summary};
 use axum::response::Response;
 use bytes::Bytes;
 use http::StatusCode;
-use onward_node::Role;
+use onward_node::alarms::Alarm;
 use onward_statemachine::backup_checksum::state_hash;
 use onward_statemachine::system;
 use serde_json::json;
 use std::sync::Arc;
+
+const LOCAL: Fresh = Fresh {
+    local: true,
+    at_least: None,
+    at: None,
+};
 
 endpoints! {
     tag "cluster";
@@ -71,28 +74,30 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
         let tasks = also.tasks.as_ref().map(|whose| ("tasks", whose.clone()));
         let seen = of_leader::<wire::Status>(&app, view, "/v1/cluster", tasks.as_slice()).await?;
         if let Some((_, mut seen)) = seen {
-            redact(&app, &mut seen.value)?;
+            redact(&app, &mut seen.value).await?;
             return seen.answer();
         }
     }
-    let site = census(&app).await;
+    let (_, of_state) = summary::of_state(&app, LOCAL).await?.value;
     let stamp = app.dependencies.reader.stamp();
     let mut status = app.dependencies.cluster.status();
-    let own = own_alarms(&app, status.role == Role::Leader);
-    status.alarms.extend(own.iter().cloned());
-    status
-        .alarms
-        .extend(site.alarms.into_iter().map(|alarm| alarm.text));
-    status.alarms.extend(endings::alarm(&app));
+    let of_server = summary::own_alarms(&app, &status);
+    // Each member reports those that only it can see.
+    let own = of_server
+        .iter()
+        .filter(|alarm| !matches!(alarm, Alarm::Cluster(_)));
+    let own = texts(summary::abridged(own.map(Alarm::describe).collect()));
+    let all = of_server.iter().map(Alarm::describe).chain(of_state).collect();
     status.notes.extend(access_open(&app, &status.members));
     let revision = status.applied;
     let mut value = wire::Status::convert_from(status);
+    value.alarms = [texts(summary::abridged(all)), value.notes.clone()].concat();
     match also.tasks {
         Some(whose) => own::show(&app, &mut value, own, &whose).await?,
         // Clients of the first release refuse unknown fields.
         None => value.notes.clear(),
     }
-    redact(&app, &mut value)?;
+    redact(&app, &mut value).await?;
     ReadResult {
         value,
         revision,
@@ -101,39 +106,24 @@ async fn status(app: App, Params(also): Params<Also>) -> Answer {
     .answer()
 }
 
-fn redact(app: &App, status: &mut wire::Status) -> Result<(), Problem> {
-    let redaction = Redaction::of(app)?;
-    let of_members = status.members.iter_mut().map(|member| &mut member.alarms);
-    for alarms in of_members.chain([&mut status.alarms]) {
-        alarms.retain(|alarm| redaction.shows_alarm(alarm));
+fn texts(alarms: Vec<wire_summary::Alarm>) -> Vec<String> {
+    alarms.into_iter().map(|alarm| alarm.text).collect()
+}
+
+/// Other members report only texts here, so a caller who may not see all teams gets the alarms of the summary instead.
+async fn redact(app: &App, status: &mut wire::Status) -> Result<(), Problem> {
+    if Redaction::of(app)?.hides_nothing() {
+        return Ok(());
+    }
+    status.alarms = [
+        texts(summary::read(app, LOCAL).await?.value.alarms),
+        status.notes.clone(),
+    ]
+    .concat();
+    for member in &mut status.members {
+        member.alarms.clear();
     }
     Ok(())
-}
-
-/// The site as this replica has it now. Reads every machine, so it runs off the serving threads.
-async fn census(app: &App) -> Summary {
-    let (reader, now) = (
-        Arc::clone(&app.dependencies.reader),
-        app.dependencies.proposer.now(),
-    );
-    let members = app.dependencies.cluster.status().members;
-    let counted =
-        tokio::task::spawn_blocking(move || reader.read(|view| summary::census(view, now, &members)));
-    let (summary, _) = counted
-        .await
-        .expect("reading neither panics nor is cancelled: a fault stops the node");
-    summary
-}
-
-/// The alarms that only this node can see. Each member reports its own for the cluster status.
-fn own_alarms(app: &App, leads: bool) -> Vec<String> {
-    let backups = backups::alarm(app, leads).into_iter();
-    let of_tasks = app.dependencies.tasks.iter().flat_map(|tasks| tasks.alarms());
-    backups
-        .chain(app.dependencies.cluster.damage_alarm())
-        .chain(certificates::alarms(app))
-        .chain(of_tasks.map(|(_, text)| text))
-        .collect()
 }
 
 /// Reads every row, so it runs off the serving threads.
@@ -199,11 +189,17 @@ async fn metrics(app: App) -> Answer {
             .flat_map(|programs| programs.metrics()),
     );
     all.extend(app.dependencies.etcd_metrics.iter().flat_map(|metrics| metrics()));
-    all.extend(condition::metrics(&app));
     all.extend(crate::deployments::jobs::tasks::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
     all.extend(app.dependencies.agents.iter().flat_map(|agents| agents.metrics()));
-    all.extend(metrics::metrics(&app, census(&app).await));
+    let own = summary::own_alarms(&app, &app.dependencies.cluster.status());
+    all.extend(
+        summary::count(&app, LOCAL, move |view, count| {
+            metrics::metrics(view, count, &own)
+        })
+        .await?
+        .value,
+    );
     all.extend(certificates::metrics(&app));
     all.push(app.receiving.metric());
     all.push(crate::alarms::metric(&app));

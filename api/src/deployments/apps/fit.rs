@@ -2,7 +2,7 @@
 
 use crate::wire::manifest::Fit;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Spec};
-use onward_statemachine::deployments::nodes::{self, Exclusion, Exclusions, NodeProfile};
+use onward_statemachine::deployments::nodes::{self, Exclusion, Exclusions, NodeProfile, Requirements};
 use onward_statemachine::deployments::{agents, data, instances, pools};
 use onward_statemachine::{Command, Fault, NodeId, View};
 use std::collections::BTreeMap;
@@ -131,18 +131,14 @@ fn fit(
     let mut excluded = Exclusions::default();
     let mut open = Vec::new();
     for (id, node) in nodes {
-        let lacks_runtime = spec.site.is_none()
-            && spec.is_contained()
-            && node.profile.offer.is_some_and(|offer| !offer.containers);
-        let is_unsupported = node.is_kubernetes && spec.unsupported_on_kubernetes().is_some();
-        let is_selected =
-            selector.matches_labels(&node.profile.labels) && (selector.needs_labels() || !node.is_kubernetes);
-        match node.excluded {
-            _ if home.is_some_and(|home| home != *id) => excluded.add(Exclusion::Data),
-            Some(why) => excluded.add(why),
-            None if !is_selected => excluded.add(Exclusion::Selector),
-            None if lacks_runtime || is_unsupported => excluded.add(Exclusion::Runtime),
-            None => open.push(node),
+        let verdict = match node.excluded {
+            _ if home.is_some_and(|home| home != *id) => Err(Exclusion::Data),
+            Some(why) => Err(why),
+            None => Requirements::of(spec).fit(&selector, &node.profile, node.is_kubernetes),
+        };
+        match verdict {
+            Ok(()) => open.push(node),
+            Err(why) => excluded.add(why),
         }
     }
     let process = spec.process(name);

@@ -10,10 +10,12 @@ use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, query};
-use crate::server::request::{Conditional, Fresh, Json, Params, Path};
+use crate::server::request::{Conditional, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::latest::apps::{App as WireApp, Spec};
-use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::{Command as AnyCommand, Fault, View};
+use crate::wire::rollouts::Configured;
+use onward_statemachine::deployments::apps::{self, Effect, Name};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::{Command as AnyCommand, Fault, Reply, View};
 use std::borrow::Cow;
 
 const APPS: Cursors = Cursors("apps");
@@ -31,7 +33,7 @@ endpoints! {
 
     /// Create an app or replace its configuration
     APP_SET => set,
-        Named(Write, App), writes_if_match, body<Spec>, done;
+        Named(Write, App), writes_if_match, query<SetApp>, body<Spec>, answer<Configured>;
 
     /// Delete an app after its instances have stopped
     APP_DELETE => delete,
@@ -59,6 +61,13 @@ query! {
         /// Include the app's `state`.
         state: Option<bool>,
         fresh: Fresh,
+    }
+}
+
+query! {
+    SetApp {
+        /// `true`: roll out a change that requires only a release, in the same revision. `false`: only report what it requires.
+        deploy: Option<bool>,
     }
 }
 
@@ -123,15 +132,60 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<ReadApp>) 
 async fn set(
     app: App,
     Path(name): Path<String>,
-    Conditional { call, expect }: Conditional,
+    Conditional { call, mut expect }: Conditional,
+    OptionalParams(SetApp { deploy }): OptionalParams<SetApp>,
     Json(spec): Json<Spec>,
 ) -> Answer {
-    let command = apps::Command::Set {
-        name: Name(name),
-        spec: Box::new(spec.try_convert()?),
-        expect,
+    let name = Name(name);
+    let spec: Box<apps::Spec> = Box::new(spec.try_convert()?);
+    let Some(deploy) = deploy else {
+        return app
+            .propose(call, AnyCommand::Apps(apps::Command::Set { name, spec, expect }))
+            .await?
+            .answer();
     };
-    app.propose(call, AnyCommand::Apps(command)).await?.answer()
+    let read = app.read(Fresh::default(), |view| {
+        let serves = instances::serving(view, &name)?.is_some_and(|serving| serving.release.is_some());
+        let modified = apps::get(view, &name)?.map(|row| row.modified);
+        Ok((
+            instances::effect_of(view, &name, &spec)?,
+            modified.filter(|_| serves),
+        ))
+    });
+    let (effect, serving) = read.await?.value;
+    let is_released = deploy && effect == Effect::Release && serving.is_some();
+    if is_released {
+        // Another change meanwhile could require a build.
+        expect = expect.or(serving);
+    }
+    let mut commands = vec![AnyCommand::Apps(apps::Command::Set {
+        name: name.clone(),
+        spec,
+        expect,
+    })];
+    if is_released {
+        commands.push(AnyCommand::Instances(instances::Command::Release {
+            app: name,
+            code: instances::Code::Present,
+        }));
+    }
+    let done = app.propose_together(call, commands).await?;
+    let rollout = match &done.reply {
+        Reply::Batch(replies) => replies.iter().find_map(|reply| match reply {
+            Reply::Instances(instances::Reply::Rollout(number)) => Some(number.0),
+            _ => None,
+        }),
+        _ => None,
+    };
+    let requires = match effect {
+        Effect::Live if rollout.is_none() => "nothing",
+        Effect::Live | Effect::Release => "release",
+        Effect::Build => "build",
+    };
+    done.answer_with(&Configured {
+        requires: Some(requires.to_owned()),
+        rollout,
+    })
 }
 
 async fn delete(app: App, Path(name): Path<String>, Conditional { call, expect }: Conditional) -> Answer {

@@ -100,12 +100,12 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     let found = app.read(read.fresh, |view| {
         let data = data::get(view, &name)?;
         let row = data::directories(view, &name)?;
-        let mut texts = alarms::stray_data(view, &name, &row)?;
+        let mut alarms = alarms::stray_data(view, &name, &row)?;
         if let Some(data) = &data {
-            texts.extend(alarms::critical(view, &name, data, &row)?);
+            alarms.extend(alarms::critical(view, &name, data, &row)?);
         }
         let is_known = data.is_some() || !row.copies.is_empty() || apps::get(view, &name)?.is_some();
-        Ok(is_known.then_some((data, row, texts)))
+        Ok(is_known.then(|| (data, row, Vec::from_iter(alarms.iter().map(ToString::to_string)))))
     });
     let found = found.await?.or_else(|| missing(&name))?;
     let nodes = BTreeSet::from_iter(found.value.1.copies.iter().map(|copy| copy.node));

@@ -4,7 +4,7 @@ mod alarms;
 pub(crate) mod copies;
 pub(crate) mod stranded;
 
-pub(crate) use alarms::{alarms, critical, warnings};
+pub(crate) use alarms::{critical, stray_data};
 
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::answer::Answer;

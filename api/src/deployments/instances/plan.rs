@@ -52,7 +52,10 @@ async fn plan(app: App, Path(name): Path<String>, Params(which): Params<Which>) 
             return compare_with(view, &name, None).map(Ok);
         }
         match rollback_target(view, &name, which.release.map(releases::Number))? {
-            Ok(target) => compare_with(view, &name, target).map(Ok),
+            Ok((target, restores_configuration)) => Ok(Ok(RolloutPlan {
+                restores_configuration,
+                ..compare_with(view, &name, target)?
+            })),
             Err(refusal) => Ok(Err(refusal)),
         }
     });
@@ -66,12 +69,12 @@ async fn plan(app: App, Path(name): Path<String>, Params(which): Params<Which>) 
     .answer()
 }
 
-/// The release that a rollback would run, found by trying the command on throw-away state.
+/// The release that a rollback would run and whether it would change the declaration, found by trying the command on throw-away state.
 fn rollback_target(
     view: &dyn View,
     name: &Name,
     release: Option<releases::Number>,
-) -> Result<Result<Option<releases::Number>, Problem>, Fault> {
+) -> Result<Result<(Option<releases::Number>, bool), Problem>, Fault> {
     let app = name.clone();
     let command = Command::Instances(instances::Command::Rollback { app, release });
     let (after, outcome) = tried(view, command)?;
@@ -79,7 +82,8 @@ fn rollback_target(
         return Ok(Err(problem::refused(revision, &refusal)));
     }
     let queued = instances::rollouts(&after, name, None, 1)?.items.pop();
-    Ok(Ok(queued.and_then(|(_, rollout)| rollout.release)))
+    let is_restored = apps::get(&after, name)? != apps::get(view, name)?;
+    Ok(Ok((queued.and_then(|(_, rollout)| rollout.release), is_restored)))
 }
 
 /// Compares the current release with `target`, or with the declaration if there is no target.
@@ -103,6 +107,7 @@ fn compare_with(
         from: current.map(|release| release.0),
         to: target.map(|release| release.0),
         fields,
+        restores_configuration: false,
     })
 }
 

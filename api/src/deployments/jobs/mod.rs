@@ -16,6 +16,7 @@ use crate::wire::jobs::{Enqueued, Job, Jobs, Queue, Run, Started, TaskCount};
 use crate::wire::latest::apps::Event;
 use convert::{wire_job, wire_run};
 use onward_access::AuthorizedView;
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::jobs::{self, Number};
 use onward_statemachine::deployments::{instances, releases};
@@ -24,8 +25,6 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 const RUNS: Cursors = Cursors("runs");
-/// The most jobs that have an alarm each.
-const ALARMS_MAX: usize = 5;
 
 codes!(jobs::Refusal {
     /// The app does not exist.
@@ -149,21 +148,24 @@ impl ConvertFrom<jobs::Event> for Event {
 }
 
 /// The alarms for scheduled jobs and queued tasks that failed, since no user watches them.
-pub(crate) fn alarms_by_app(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
-    let alarms = jobs::failing(view)?.into_iter().map(|(app, job, run)| {
-        let text = format!("job `{job}` of app `{app}` failed: see `onward logs {app} --run {run}`");
-        (app, text)
-    });
-    Ok(alarms.chain(tasks::alarms(view)?).collect())
-}
-
-/// The first few of [`alarms_by_app`], and one for the rest.
-pub(crate) fn alarms(view: &dyn View) -> Result<Vec<String>, Fault> {
-    let failing = alarms_by_app(view)?;
-    let more = failing.len().saturating_sub(ALARMS_MAX);
-    let each = failing.into_iter().take(ALARMS_MAX).map(|(_, text)| text);
-    let rest = (more > 0).then(|| format!("{more} more jobs failed: see `onward job list APP`"));
-    Ok(each.chain(rest).collect())
+pub(crate) fn alarms(view: &dyn View, app: &Name, row: &apps::App) -> Result<Vec<AppAlarm>, Fault> {
+    let failed = jobs::failing(view, app, row)?.into_iter();
+    let mut alarms = Vec::from_iter(failed.map(|(job, run)| AppAlarm::JobFailed {
+        app: app.clone(),
+        job,
+        run: run.0,
+    }));
+    for (job, queue) in jobs::queues(view, app)?.jobs {
+        // The tasks of a job that was removed cannot be retried.
+        if !queue.failed.is_empty() && current_jobs(view, app, row.spec.clone())?.contains_key(&job) {
+            alarms.push(AppAlarm::TasksFailed {
+                app: app.clone(),
+                job,
+                count: queue.failed.len(),
+            });
+        }
+    }
+    Ok(alarms)
 }
 
 async fn jobs_of(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {

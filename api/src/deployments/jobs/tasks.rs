@@ -11,9 +11,8 @@ use crate::server::problem::QUERY_INVALID;
 use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
 use crate::wire::jobs::{CancelTasks, Enqueue, Enqueued, RetryTasks, Task, TaskCount};
 use onward_node::{Metric, Reading};
-use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::jobs::{self, Command, Selection, TaskNumber, TaskState};
-use onward_statemachine::{Fault, View};
 
 const TASKS: Cursors = Cursors("tasks");
 const STATES: [&str; 4] = ["waiting", "running", "succeeded", "failed"];
@@ -195,28 +194,6 @@ async fn get(app: App, Path(of): Path<(String, String)>, Params(read): Params<Re
         Ok(jobs::task(view, name, number)?.map(|row| wire_task(name, number, row)))
     })
     .await
-}
-
-/// One alarm for each queue with tasks that have no retries left, unless its job was removed.
-pub(super) fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
-    let mut alarms = Vec::new();
-    for (app, queues) in jobs::all_queues(view)? {
-        for (job, queue) in queues.jobs.iter().filter(|(_, queue)| !queue.failed.is_empty()) {
-            let row = apps::get(view, &app)?;
-            let jobs = row
-                .map(|row| super::current_jobs(view, &app, row.spec))
-                .transpose()?;
-            if !jobs.is_some_and(|jobs| jobs.contains_key(job)) {
-                continue;
-            }
-            let text = format!(
-                "job `{job}` of app `{app}` has failed tasks ({}): see `onward job tasks {app} --state failed`, then run `onward job retry {app} {job}` or `onward job cancel {app} {job} --failed`",
-                queue.failed.len()
-            );
-            alarms.push((app.clone(), text));
-        }
-    }
-    Ok(alarms)
 }
 
 pub(crate) fn metrics(app: &App) -> Vec<Metric> {

@@ -3,6 +3,8 @@
 use super::convert::reason;
 use crate::convert::{Convert, time};
 use crate::wire::pools::{MACHINE_STATES, Machine, Pool};
+use onward_node::alarms::SiteAlarm;
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::pools::{self, Phase};
 use onward_statemachine::deployments::{agents, data};
 use onward_statemachine::{Fault, Millis, View};
@@ -22,15 +24,22 @@ fn machine_state(view: &dyn View, row: &pools::Machine) -> Result<&'static str, 
     })
 }
 
-/// What a draining machine is waiting for.
-fn drain_obstacle(view: &dyn View, row: &pools::Machine) -> Result<String, Fault> {
-    if let Some(data) = data::stranded(view, &row.node.into_iter().collect())?.first() {
-        return Ok(format!(
-            "it stores the data of app `{}`; move it with `onward node drain {} --move-data`",
-            data.app, data.node
+/// What a draining machine is waiting for, and the app that this names.
+fn drain_obstacle(view: &dyn View, row: &pools::Machine) -> Result<(String, Option<Name>), Fault> {
+    let Some(data) = data::stranded(view, &row.node.into_iter().collect())?
+        .into_iter()
+        .next()
+    else {
+        return Ok((
+            "its apps must move to other nodes, and its jobs must finish".to_owned(),
+            None,
         ));
-    }
-    Ok("its apps must move to other nodes, and its jobs must finish".to_owned())
+    };
+    let text = format!(
+        "it stores the data of app `{}`; move it with `onward node drain {} --move-data`",
+        data.app, data.node
+    );
+    Ok((text, Some(data.app)))
 }
 
 fn error(pool: &pools::Pool) -> Option<String> {
@@ -57,7 +66,7 @@ pub(super) fn read(view: &dyn View, pool: pools::Pool) -> Result<Pool, Fault> {
             state: machine_state(view, &row)?.to_owned(),
             reason: match row.phase {
                 Phase::Terminating(cause) => Some(reason(cause)),
-                Phase::Draining => Some(drain_obstacle(view, &row)?),
+                Phase::Draining => Some(drain_obstacle(view, &row)?.0),
                 Phase::Active => None,
             },
             id: row.id,
@@ -91,29 +100,33 @@ pub(super) fn read(view: &dyn View, pool: pools::Pool) -> Result<Pool, Fault> {
 /// The number of machines in each state, by pool.
 type Counts = BTreeMap<String, BTreeMap<String, u64>>;
 
-pub(crate) fn census(view: &dyn View, now: Millis) -> Result<(Counts, Vec<String>), Fault> {
+pub(crate) fn census(view: &dyn View, now: Millis) -> Result<(Counts, Vec<SiteAlarm>), Fault> {
     let mut counts = Counts::new();
     let mut alarms = Vec::new();
     for pool in pools::list(view)? {
         let name = &pool.spec.name;
         if pool.is_paused {
-            alarms.push(format!(
-                "node pool `{name}` has been paused since the restore; if the original site is gone, resume it with `onward node pool scale {name} {}`",
-                pool.size
-            ));
+            alarms.push(SiteAlarm::PoolPaused {
+                pool: name.clone(),
+                size: pool.size,
+            });
         } else {
-            alarms.extend(
-                error(&pool)
-                    .map(|error| format!("node pool `{name}`: {error} (see `onward node pool get {name}`)")),
-            );
+            alarms.extend(error(&pool).map(|error| SiteAlarm::PoolFailing {
+                pool: name.clone(),
+                error,
+            }));
         }
         let mut states = BTreeMap::from(MACHINE_STATES.map(|state| (state.to_owned(), 0)));
         for (machine, row) in pools::machines(view, name)? {
             *states.entry(machine_state(view, &row)?.to_owned()).or_default() += 1;
             if row.phase == Phase::Draining && now.since(row.since) > DRAIN_ALARM_MS && !pool.is_paused {
-                alarms.push(format!(
-                    "node pool `{name}` cannot terminate `{machine}` yet: {}. To terminate it anyway, run `onward node remove {machine}`", drain_obstacle(view, &row)?
-                ));
+                let (obstacle, app) = drain_obstacle(view, &row)?;
+                alarms.push(SiteAlarm::PoolCannotShrink {
+                    pool: name.clone(),
+                    name: machine,
+                    obstacle,
+                    app,
+                });
             }
         }
         counts.insert(name.clone(), states);

@@ -4,6 +4,7 @@ use crate::convert::Convert;
 use crate::machines::names::describe;
 use crate::wire::networks::Network;
 use onward_node::Member;
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::machines::networks::{self, AddressRange, Spec};
 use onward_statemachine::machines::registry::{self, Serial};
 use onward_statemachine::machines::{ipam, leases};
@@ -21,9 +22,10 @@ struct Usage {
 
 impl Usage {
     fn of(view: &dyn View, spec: &Spec, now: Millis) -> Result<Self, Fault> {
+        let range = spec.cidr.network()..=spec.cidr.broadcast();
         Ok(Usage {
-            assigned: registry::addresses_within(view, spec.cidr)?.into_iter().collect(),
-            leased: leases::held_within(view, &(spec.cidr.network()..=spec.cidr.broadcast()), now)?,
+            assigned: registry::addresses_within(view, &range)?.into_iter().collect(),
+            leased: leases::held_within(view, &range, now)?,
         })
     }
 
@@ -122,12 +124,15 @@ pub(super) fn read(
 }
 
 /// One alarm for each network with conflicts. Conflicts with servers have their own alarm.
-pub(crate) fn alarms(view: &dyn View, now: Millis) -> Result<Vec<String>, Fault> {
+pub(crate) fn alarms(view: &dyn View, now: Millis) -> Result<Vec<SiteAlarm>, Fault> {
     let mut alarms = Vec::new();
     for networks::Network { spec, .. } in networks::list(view, None, usize::MAX)?.items {
         if let Some((serial, rest)) = Usage::of(view, &spec, now)?.conflicts(view, &spec)?.first() {
-            let (name, machine) = (&spec.name, describe(view, serial)?);
-            alarms.push(format!("address conflict in network `{name}`: machine {machine} {rest}; see `onward network get {name}`"));
+            alarms.push(SiteAlarm::AddressConflict {
+                network: spec.name.clone(),
+                machine: describe(view, serial)?,
+                conflict: rest.clone(),
+            });
         }
     }
     Ok(alarms)

@@ -2,6 +2,7 @@
 
 use crate::convert::Convert;
 use crate::wire::networks::{ServiceAddress, ServiceAddressServer};
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::services::addresses::{self, Holder, Mode};
 use onward_statemachine::{Fault, NodeId, View};
 
@@ -40,21 +41,19 @@ pub(super) fn read(
 }
 
 /// One alarm for each address that a server cannot serve, or that has no server.
-pub(crate) fn alarms(view: &dyn View, members: &[NodeId]) -> Result<Vec<String>, Fault> {
+pub(crate) fn alarms(view: &dyn View, members: &[NodeId]) -> Result<Vec<SiteAlarm>, Fault> {
     let mut alarms = Vec::new();
     for row in addresses::all(view)? {
         let ServiceAddress { spec, servers, .. } = read(view, row, members)?;
-        let failed = servers
+        let failure = servers
             .iter()
-            .find_map(|server| Some((server.node, server.problem.as_ref()?)));
-        let text = match failed {
-            Some((node, problem)) => format!("server {node} cannot serve {}: {problem}", spec.address),
-            None if servers.is_empty() && !members.is_empty() => {
-                format!("no server matches the selector of {}", spec.address)
-            }
-            None => continue,
-        };
-        alarms.push(format!("{text}; see `onward network address list`"));
+            .find_map(|server| Some((NodeId(server.node), server.problem.clone()?)));
+        if failure.is_some() || (servers.is_empty() && !members.is_empty()) {
+            alarms.push(SiteAlarm::AddressUnserved {
+                address: spec.address.to_string(),
+                failure,
+            });
+        }
     }
     Ok(alarms)
 }

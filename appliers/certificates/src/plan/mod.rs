@@ -5,9 +5,10 @@ mod tests;
 
 use crate::config::Config;
 use crate::hosts::Hosts;
+use onward_node::alarms::SiteAlarm;
+use onward_statemachine::Millis;
 use onward_statemachine::certificates::{Certificate, Issued, PendingOrder, domains_allow, wildcard_above};
 use onward_statemachine::deployments::apps;
-use onward_statemachine::{Millis, Span};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// A certificate that was given raises an alarm this long before it ends, or a sixth of its life if that is less.
@@ -54,7 +55,7 @@ pub(crate) struct Plan {
     pub(crate) watch: Vec<String>,
     /// Certificates that nothing needs and that have expired, or were never issued.
     pub(crate) remove: Vec<String>,
-    pub(crate) alarms: Vec<String>,
+    pub(crate) alarms: Vec<SiteAlarm>,
 }
 
 pub(crate) fn plan(
@@ -84,7 +85,7 @@ pub(crate) fn plan(
     for (name, row) in &stored.rows {
         let is_needed = needed.contains(name);
         plan.alarms
-            .extend(alarm(config, stored, name, row, is_needed, now));
+            .extend(alarm((config, hosts, stored), name, row, is_needed, now));
         let is_useless = row.issued.as_ref().is_none_or(|issued| {
             issued.ends <= now && issued.directory.is_some() && config.directory().is_some()
         });
@@ -150,7 +151,7 @@ fn admit(
     candidates: &Hosts,
     recent: &RecentHosts,
     stored: &Stored,
-    alarms: &mut Vec<String>,
+    alarms: &mut Vec<SiteAlarm>,
 ) -> Vec<String> {
     let mut per_app: BTreeMap<&apps::Name, usize> = BTreeMap::new();
     for (name, (app, _)) in recent {
@@ -166,10 +167,7 @@ fn admit(
                 .issued(name)
                 .is_some_and(|issued| issued.directory.is_some())
             {
-                alarms.push(format!(
-                    "certificate `{name}` will not be renewed, because it is outside `acme.domains`; add its domain \
-                     to that setting, or run `onward https remove '{name}'`"
-                ));
+                alarms.push(SiteAlarm::OutsideDomains { name: name.clone() });
             }
         } else if stored.rows.contains_key(name) || recent.contains_key(name) {
             *per_app.entry(&host.app).or_default() += 1;
@@ -179,20 +177,14 @@ fn admit(
         }
     }
 
-    // By limit: the first host that it excludes, and how many it excludes.
-    let mut excluded: BTreeMap<String, (&String, usize)> = BTreeMap::new();
+    // By the app whose limit applies, and that limit: the first host that it excludes, and how many it excludes.
+    let mut excluded: BTreeMap<(Option<&apps::Name>, usize), (&String, usize)> = BTreeMap::new();
     for (name, app) in new {
         let of_app = per_app.entry(app).or_default();
         let limit = if *of_app >= config.certificates_per_app_max {
-            format!(
-                "app `{app}` has reached its certificate limit, `acme.certificates_per_app_max` ({})",
-                config.certificates_per_app_max
-            )
+            (Some(app), config.certificates_per_app_max)
         } else if admitted.len() >= config.certificates_max {
-            format!(
-                "the cluster has reached its certificate limit, `acme.certificates_max` ({})",
-                config.certificates_max
-            )
+            (None, config.certificates_max)
         } else {
             *of_app += 1;
             admitted.push(name.clone());
@@ -200,60 +192,78 @@ fn admit(
         };
         excluded.entry(limit).or_insert((name, 0)).1 += 1;
     }
-    for (limit, (first, count)) in excluded {
-        let others = if count > 1 {
-            format!(" and {} more", count - 1)
-        } else {
-            String::new()
-        };
-        alarms.push(format!(
-            "cannot order a certificate for `{first}`{others}: {limit}; raise the limit, or add a wildcard \
-             such as `*.DOMAIN` to `acme.names`"
-        ));
+    for ((app, limit), (first, count)) in excluded {
+        alarms.push(SiteAlarm::CertificateLimit {
+            app: app.cloned(),
+            limit,
+            host: first.clone(),
+            others: count - 1,
+        });
     }
     admitted
 }
 
 fn alarm(
-    config: &Config,
-    stored: &Stored,
+    (config, hosts, stored): (&Config, &Hosts, &Stored),
     name: &str,
     row: &Certificate,
     is_needed: bool,
     now: Millis,
-) -> Option<String> {
+) -> Option<SiteAlarm> {
+    let is_expired = row.issued.as_ref().is_some_and(|issued| issued.ends <= now);
+    let own = [name.to_owned()];
+    let users = || {
+        users(
+            config,
+            hosts,
+            row.issued.as_ref().map_or(&own[..], |issued| &issued.hosts),
+        )
+    };
+    let name = name.to_owned();
     if !is_needed {
         let issued = row.issued.as_ref()?;
         let is_unmanaged = issued.directory.is_none() || config.directory().is_none();
-        let left = issued.ends.since(now);
-        let is_soon = left < SOON_MS.min(issued.ends.since(issued.begins) / 6);
+        let is_soon = issued.ends.since(now) < SOON_MS.min(issued.ends.since(issued.begins) / 6);
         if !is_unmanaged || !is_soon || has_successor(issued, stored) {
             return None;
         }
-        let state = if left == 0 { "has expired" } else { "expires soon" };
-        return Some(format!(
-            "certificate `{name}` {state} and is not renewed automatically; replace it with `onward https put`, or \
-             remove it with `onward https remove`"
-        ));
+        let (is_used, apps) = users();
+        return Some(SiteAlarm::CertificateExpiring {
+            name,
+            is_expired,
+            is_used,
+            apps,
+        });
     }
     if let Some(failure) = &row.failure {
-        let state = match &row.issued {
-            Some(issued) if now < issued.ends => "is still valid but could not be renewed",
-            Some(_) => "has expired",
-            None => "could not be issued",
-        };
-        return Some(format!(
-            "certificate `{name}` {state}: {}. Run `onward https renew '{name}'` to retry now",
-            failure.reason
-        ));
+        let (is_used, apps) = users();
+        return Some(SiteAlarm::OrderFailed {
+            name,
+            is_issued: row.issued.is_some(),
+            is_expired,
+            is_used,
+            reason: failure.reason.clone(),
+            apps,
+        });
     }
-    let age_ms = now.since(stored.orders.get(name)?.created);
-    (age_ms > SLOW_MS).then(|| {
-        format!(
-            "the order for certificate `{name}` is still pending after {}; Onward continues to poll the CA",
-            Span(age_ms)
-        )
-    })
+    if is_expired {
+        let (is_used, apps) = users();
+        return Some(SiteAlarm::RenewalOverdue { name, is_used, apps });
+    }
+    let age_ms = now.since(stored.orders.get(&name)?.created);
+    (age_ms > SLOW_MS).then_some(SiteAlarm::OrderPending { name, age_ms })
+}
+
+/// Whether the API or a running app has one of a certificate's hosts, and those apps.
+fn users(config: &Config, hosts: &Hosts, covered: &[String]) -> (bool, BTreeSet<apps::Name>) {
+    let is_covered = |host: &String| {
+        covered.contains(host) || wildcard_above(host).is_some_and(|above| covered.contains(&above))
+    };
+    let served = hosts
+        .iter()
+        .filter(|(name, host)| host.is_served && is_covered(name));
+    let apps = BTreeSet::from_iter(served.map(|(_, host)| host.app.clone()));
+    (!apps.is_empty() || config.api_names.iter().any(is_covered), apps)
 }
 
 /// Whether uploaded certificates take over all of its hosts without a gap.

@@ -117,7 +117,12 @@ fn hosts_outside_the_allowed_domains_are_not_ordered() {
     site.issue("old.org");
     let plan = site.on(60);
     assert_eq!(plan.order, ["a.uni.org", "api.org"]);
-    assert!(plan.alarms.len() == 1 && plan.alarms[0].contains("`old.org` will not be renewed"));
+    assert!(
+        plan.alarms.len() == 1
+            && plan.alarms[0]
+                .to_string()
+                .contains("`old.org` will not be renewed")
+    );
 }
 
 #[test]
@@ -131,11 +136,15 @@ fn limits_stop_new_hosts_but_no_renewals() {
     let plan = site.on(60);
     assert_eq!(plan.order, ["z.org", "a.org", "d.org"]);
     assert!(
-        plan.alarms[0].contains("`b.org` and 1 more: app `shop` has reached"),
+        plan.alarms[1]
+            .to_string()
+            .contains("`b.org` and 1 more: app `shop` has reached"),
         "{plan:?}"
     );
     assert!(
-        plan.alarms[1].contains("`e.org`: the cluster has reached"),
+        plan.alarms[0]
+            .to_string()
+            .contains("`e.org`: the cluster has reached"),
         "{plan:?}"
     );
 
@@ -189,7 +198,10 @@ fn a_failure_is_an_alarm_and_holds_the_next_order_back() {
     site.fail("a.org", 62);
     let waits = site.on(61);
     assert!(
-        waits.order.is_empty() && waits.alarms[0].contains("still valid but could not be renewed: no"),
+        waits.order.is_empty()
+            && waits.alarms[0]
+                .to_string()
+                .contains("still valid but could not be renewed: no"),
         "{waits:?}"
     );
     assert_eq!(site.on(62).order, ["a.org"]);
@@ -219,7 +231,7 @@ fn a_slow_order_continues_and_raises_an_alarm() {
     };
     site.stored.orders.insert("a.org".to_owned(), order);
     assert!(site.on(0).alarms.is_empty());
-    assert!(site.on(1).alarms[0].contains("still pending"));
+    assert!(site.on(1).alarms[0].to_string().contains("still pending"));
     site.hosts.clear();
     assert!(site.on(1).order == ["a.org"] && site.on(1).remove.is_empty());
 }
@@ -229,7 +241,7 @@ fn a_given_certificate_is_an_alarm_before_it_ends_and_is_replaced_then() {
     let mut site = Site::new(&["a.org"]);
     site.store("a.org", "a.org", 0, None);
     assert_eq!(site.on(75), Plan::default());
-    assert!(site.on(77).alarms[0].contains("expires soon"));
+    assert!(site.on(77).alarms[0].to_string().contains("expires soon"));
     assert_eq!(site.on(90).order, ["a.org"]);
     site.store("next", "a.org", 89, None);
     assert_eq!([site.on(77), site.on(90)], [Plan::default(), Plan::default()]);

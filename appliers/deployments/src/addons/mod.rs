@@ -21,7 +21,7 @@ use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::{Revision, deployments};
-use plan::{Snapshot, Task};
+use plan::{Deploying, Snapshot, Task};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,6 +29,7 @@ pub(crate) struct Addons {
     operations: Arc<Operations>,
     reader: Arc<dyn Reader>,
     snapshot: Snapshot,
+    deploying: Deploying,
     /// The last change to deployments that `snapshot` includes, and whether this node led then.
     seen: Option<(Revision, bool)>,
     /// The revision of the replica before the last pass.
@@ -42,6 +43,7 @@ impl Addons {
             operations: Arc::new(operations),
             reader,
             snapshot: Snapshot::default(),
+            deploying: Deploying::default(),
             seen: None,
             applied: Revision(0),
             tasks: InFlight::default(),
@@ -67,7 +69,7 @@ impl Applier for Addons {
         pass.read(|view| {
             let current = Some((deployments::changed(view)?, leads));
             if self.seen != current {
-                self.snapshot = Snapshot::read(view, leads)?;
+                self.snapshot = Snapshot::read(view, leads.then_some(&mut self.deploying))?;
                 self.seen = current;
             }
             Ok(())

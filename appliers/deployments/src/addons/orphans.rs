@@ -6,6 +6,7 @@ use super::operations::redact;
 use super::service::is_database_name;
 use crate::config::Apps;
 use onward_node::Live;
+use onward_node::alarms::AppAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::addons;
 use onward_statemachine::recovery;
@@ -30,7 +31,7 @@ impl Applier for Orphans {
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let last = pass.read(recovery::last);
         if last.is_none_or(|last| pass.now().since(last.in_service) > PERIOD_MS) {
-            pass.set_alarms("apps", std::iter::empty());
+            pass.clear_alarms();
             return Ok(Next::new("idle: this task runs only after a restore").after(CHECK_INTERVAL));
         }
         let config = self.0.get();
@@ -43,19 +44,17 @@ impl Applier for Orphans {
                 continue;
             }
             match unknown(pass, &hook, secret).await {
-                Ok(names) => alarms.extend(names.iter().map(|name| {
-                    format!(
-                        "database `{name}` on the external {kind} server belongs to no add-on, and may have been \
-                         created after the restored backup; import its data into an add-on, and then drop or rename it"
-                    )
+                Ok(names) => alarms.extend(names.into_iter().map(|database| AppAlarm::UnknownDatabase {
+                    addon: kind.clone(),
+                    database,
                 })),
-                Err(error) => alarms.push(format!(
-                    "cannot check the external {kind} server for databases that were created after the restored \
-                     backup: {error}"
-                )),
+                Err(error) => alarms.push(AppAlarm::DatabasesUnchecked {
+                    addon: kind.clone(),
+                    error,
+                }),
             }
         }
-        pass.set_alarms("apps", alarms.into_iter());
+        pass.set_alarms(alarms);
         Ok(Next::new("checking the external servers of add-ons").after(CHECK_INTERVAL))
     }
 }

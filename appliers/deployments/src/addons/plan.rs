@@ -3,6 +3,7 @@
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::changes::PerApp;
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
 use onward_statemachine::{Fault, Millis, NodeId, Revision, View, recovery, secrets};
@@ -54,7 +55,8 @@ struct ServiceApp {
 }
 
 impl Snapshot {
-    pub(super) fn read(view: &dyn View, leads: bool) -> Result<Self, Fault> {
+    /// `deploying` is `None` except on the leader.
+    pub(super) fn read(view: &dyn View, deploying: Option<&mut Deploying>) -> Result<Self, Fault> {
         let mut entries = Vec::new();
         for (id, row) in addons::list(view)? {
             if !recovery::pauses_removal(view, &id, &row)? {
@@ -63,34 +65,40 @@ impl Snapshot {
         }
         Ok(Snapshot {
             entries,
-            wanted: if leads { wanted(view)? } else { Vec::new() },
+            wanted: deploying.map_or(Ok(Vec::new()), |deploying| wanted(view, deploying))?,
             agents: agents::list(view)?.into_keys().collect(),
         })
     }
 }
 
-fn wanted(view: &dyn View) -> Result<Vec<Id>, Fault> {
-    let mut wanted = Vec::new();
-    for (app, row) in apps::list(view, None, usize::MAX)?.items {
+/// For each app with add-ons and a rollout: the kinds that it requires, and the revision at which it began.
+pub(super) type Deploying = PerApp<(BTreeSet<String>, Revision)>;
+
+fn wanted(view: &dyn View, deploying: &mut Deploying) -> Result<Vec<Id>, Fault> {
+    deploying.refresh(view, |app, row| {
         let mut kinds = addons::required(view, &row.spec)?;
-        let assigned = addons::of_app(view, &app)?
+        let assigned = addons::of_app(view, app)?
             .into_iter()
             .filter(|(_, addon)| addon.service.is_some());
         kinds.extend(assigned.map(|(id, _)| id.kind));
         // The summary of a large app is expensive to read.
         if kinds.is_empty() {
-            continue;
+            return Ok(None);
         }
-        let Some(number) = instances::serving(view, &app)?.and_then(|serving| serving.rollout) else {
-            continue;
+        let Some(number) = instances::serving(view, app)?.and_then(|serving| serving.rollout) else {
+            return Ok(None);
         };
-        let began = instances::rollout(view, &app, number)?.map_or(Revision(0), |rollout| rollout.created);
+        let began = instances::rollout(view, app, number)?.map_or(Revision(0), |rollout| rollout.created);
+        Ok(Some((kinds, began)))
+    })?;
+    let mut wanted = Vec::new();
+    for (app, (kinds, began)) in deploying.values() {
         for kind in kinds {
             let id = Id {
                 app: app.clone(),
-                kind,
+                kind: kind.clone(),
             };
-            let is_due = addons::get(view, &id)?.is_none_or(|addon| is_retried(&addon, began));
+            let is_due = addons::get(view, &id)?.is_none_or(|addon| is_retried(&addon, *began));
             if is_due && addons::check_add(view, &id)?.is_none() {
                 wanted.push(id);
             }

@@ -92,7 +92,7 @@ impl Sources {
         if let Some(id) = addons::served_by(view, app)?
             && let Some(service) = addons::get(view, &id)?.and_then(|row| row.service)
         {
-            let port = instances::private_ports(view)?.get(app).map(|ports| ports.port);
+            let port = instances::private_ports_of(view, app)?.map(|ports| ports.port);
             return Ok(Sources::Service(service, port));
         }
         let mut rows = addons::of_app(view, app)?;

@@ -10,6 +10,7 @@ pub(crate) use logins::Logins;
 use addresses::Addresses;
 use host::Hosted;
 use onward_node::Live;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::Runner;
 use onward_statemachine::deployments::agents;
@@ -122,16 +123,18 @@ impl Applier for KubernetesClusters {
         let mut alarms = BTreeMap::new();
         for (&node, (name, cluster)) in &declared {
             if let Err(error) = self.ensure(node, name, cluster) {
-                let alarm = format!(
-                    "Kubernetes cluster `{name}` is unavailable, so its pods cannot be started or stopped: {error}; if its \
-                     credentials have changed, run `onward kubernetes add` again"
+                alarms.insert(
+                    node,
+                    SiteAlarm::KubernetesUnavailable {
+                        name: name.clone(),
+                        error,
+                    },
                 );
-                alarms.insert(node, alarm);
             }
         }
         self.publish();
         self.unreachable.set(alarms.keys().copied().collect());
-        pass.set_alarms("agents", alarms.into_values());
+        pass.set_alarms(alarms.into_values());
         self.record_reachability(pass, declared.keys().copied()).await?;
         Ok(Next::new(match declared.len() {
             0 => "no clusters".to_owned(),

@@ -2,7 +2,8 @@
 
 use super::members::{Member, Site};
 use crate::scheduler::{Shortage, Shortages};
-use crate::state::Runtime;
+use onward_node::alarms::SiteAlarm;
+use onward_statemachine::deployments::nodes::Runtime;
 use onward_statemachine::deployments::pools::{self, MachineProfile, Pool};
 use onward_statemachine::{Command, Millis};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,19 +40,22 @@ fn obstacle(profile: &MachineProfile, shortage: &Shortage) -> Option<&'static st
 }
 
 /// An alarm for each pending app that matches a pool's labels, but that its machines cannot run.
-pub(super) fn alarms(pool: &Pool, shortages: &Shortages) -> BTreeSet<String> {
+pub(super) fn alarms(pool: &Pool, shortages: &Shortages) -> Vec<SiteAlarm> {
     let labels = pool.spec.node_labels();
     let matching = shortages
         .iter()
         .filter(|(_, it)| pool.spec.autoscale && it.count > 0 && it.selector.matches_labels(&labels));
     let alarms = matching.filter_map(|((app, _), shortage)| {
         let obstacle = obstacle(pool.profile.as_ref()?, shortage)?;
-        Some(format!(
-            "node pool `{}` does not grow for app `{app}`, because its last machine {obstacle}",
-            pool.spec.name
-        ))
+        Some(SiteAlarm::PoolCannotGrow {
+            pool: pool.spec.name.clone(),
+            app: app.clone(),
+            obstacle: obstacle.to_owned(),
+        })
     });
-    alarms.collect()
+    let mut alarms = Vec::from_iter(alarms);
+    alarms.dedup();
+    alarms
 }
 
 /// Takes the replicas that one empty machine can run out of `shortages`, and returns their apps. A machine without a profile takes

@@ -89,7 +89,7 @@ impl Applier for NodePools {
         self.workers.retain(|key| keys.contains(key));
         self.timers.retain(|key, _| keys.contains(key));
         if pools.is_empty() {
-            pass.set_alarms("agents", std::iter::empty());
+            pass.clear_alarms();
             return Ok(Next::new("no pools"));
         }
         // In this order: a node that the pools see as drained is drained in the snapshot, and replicas that the snapshot shows on a
@@ -116,7 +116,7 @@ impl Applier for NodePools {
                 .iter()
                 .flat_map(|(pool, _)| autoscale::alarms(pool, &shortages)),
         );
-        pass.set_alarms("agents", alarms.into_iter());
+        pass.set_alarms(alarms);
         let names = Vec::from_iter(pools.iter().map(|(pool, _)| pool.spec.name.as_str()));
         Ok(Next::new(format!("managing {}", names.join(", "))))
     }

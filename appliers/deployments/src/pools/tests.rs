@@ -6,11 +6,11 @@ use crate::config::Apps;
 use crate::desired::Desired;
 use crate::scheduler::{Shortage, Shortages};
 use crate::snapshot::Snapshots;
-use crate::state::Runtime;
 use onward_node::Live;
 use onward_node::testing::SingleNode;
 use onward_statemachine::deployments::agents::{Agent, Registration, Roles};
 use onward_statemachine::deployments::apps::{Name, Reserve};
+use onward_statemachine::deployments::nodes::Runtime;
 use onward_statemachine::deployments::pools::{
     self, Cause, Machine, MachineProfile, Phase, Pool, Spec, Step,
 };
@@ -249,7 +249,11 @@ fn a_pool_grows_only_for_replicas_that_it_can_run() {
         unchanged
     );
     let alarms = autoscale::alarms(&pool(0), &shortage(1, 0, "", Runtime::Container));
-    assert!(alarms.iter().any(|it| it.contains("no container runtime")));
+    assert!(
+        alarms
+            .iter()
+            .any(|it| it.to_string().contains("no container runtime"))
+    );
     // One machine first shows what fits.
     assert_eq!(
         decide(|pool| pool.profile = None, "", Runtime::Container),

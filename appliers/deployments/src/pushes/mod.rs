@@ -6,15 +6,17 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use onward_node::alarms::AppAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Proposer, Reader};
 use onward_runner_git::{Git, Upstream};
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::apps::{self, App, Name};
+use onward_statemachine::deployments::changes::PerApp;
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
 use onward_statemachine::deployments::pushes::{self, Refs};
 use onward_statemachine::deployments::releases;
-use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, deployments, files, recovery};
+use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, files, recovery};
 use plan::{Step, Watcher};
 use polls::{Demand, Polls};
 use status::{State, Status};
@@ -42,14 +44,15 @@ pub(crate) struct Pushes {
 #[derive(Default)]
 struct Term {
     applied: Revision,
-    /// As of a change to deployments.
-    snapshot: Option<(Revision, Arc<Snapshot>)>,
+    sources: PerApp<Source>,
+    /// Follows from `sources`.
+    snapshot: Option<Arc<Snapshot>>,
     polls: Polls,
     /// The steps that the log refused: until when they wait, and why.
-    refused: HashMap<Name, (Vec<Command>, Millis, String)>,
+    refused: BTreeMap<Name, (Vec<Command>, Millis, String)>,
     last_reported: HashMap<(Name, RolloutNumber), State>,
     /// By app: when to retry, and the error.
-    failed_reports: HashMap<Name, (Millis, String)>,
+    failed_reports: BTreeMap<Name, (Millis, String)>,
     /// One at a time, so that they arrive in their order.
     reports_in_flight: JoinSet<(RolloutNumber, Status, Result<(), String>)>,
 }
@@ -67,19 +70,80 @@ struct Snapshot {
     leftovers: Vec<Step>,
 }
 
+/// An app that has something to do with pushes.
+struct Source {
+    row: App,
+    /// Without what depends on other apps.
+    watcher: Option<Watcher>,
+    statuses: Vec<(RolloutNumber, Status, Millis)>,
+}
+
+impl Source {
+    fn read(view: &dyn View, app: &Name, row: App) -> Result<Option<Source>, Fault> {
+        let mut watcher = None;
+        if !row.deleting && row.spec.watches() && Upstream::of(&row.spec).is_some() {
+            let last = instances::rollouts(view, app, None, 1)?.items.pop();
+            watcher = Some(Watcher {
+                app: app.clone(),
+                spec: row.spec.clone(),
+                running: row.running,
+                watch: pushes::watch(view, app)?,
+                requested: pushes::requested_branches(view, app)?,
+                rolled_out: last.and_then(|(_, last)| last.commit),
+                previews: BTreeMap::new(),
+                leaving: Vec::new(),
+            });
+        }
+        let statuses = if row.deleting {
+            Vec::new()
+        } else {
+            read_statuses(view, app, &row)?
+        };
+        let is_concerned = row.spec.source.repository().is_some()
+            || row.spec.source.pushed_to().is_some()
+            || row.spec.delivery.parent.is_some()
+            || !statuses.is_empty()
+            || !pushes::repository(view, app)?.packs.is_empty();
+        Ok(is_concerned.then_some(Source {
+            row,
+            watcher,
+            statuses,
+        }))
+    }
+}
+
 impl Snapshot {
-    fn read(view: &dyn View) -> Result<Snapshot, Fault> {
-        let (leaving, apps): (Vec<_>, Vec<_>) = apps::list(view, None, usize::MAX)?
-            .items
-            .into_iter()
-            .partition(|(_, row)| row.deleting);
+    fn read(view: &dyn View, sources: &BTreeMap<Name, Source>) -> Result<Snapshot, Fault> {
         let (mut snapshot, mut watches) = (Snapshot::default(), pushes::watches(view)?);
-        for (app, row) in &apps {
-            snapshot.add_statuses(view, app, row)?;
-            let Some(upstream) = Upstream::of(&row.spec).filter(|_| row.spec.watches()) else {
+        let (leaving, staying): (Vec<_>, Vec<_>) =
+            sources.iter().partition(|(_, source)| source.row.deleting);
+        let mut previews: BTreeMap<&Name, BTreeMap<String, Name>> = BTreeMap::new();
+        for (name, source) in &staying {
+            if let Some(apps::Parent {
+                app,
+                branch: Some(branch),
+            }) = &source.row.spec.delivery.parent
+            {
+                previews
+                    .entry(app)
+                    .or_default()
+                    .insert(branch.clone(), Name::clone(name));
+            }
+        }
+        for (
+            app,
+            Source {
+                row,
+                watcher,
+                statuses,
+            },
+        ) in staying.iter().copied()
+        {
+            snapshot.statuses.extend(statuses.iter().cloned());
+            let (Some(watcher), Some(upstream)) = (watcher, Upstream::of(&row.spec)) else {
                 continue;
             };
-            let watch = watches.remove(app).unwrap_or_default();
+            watches.remove(app);
             if row.spec.source.pushed_to().is_none() {
                 let demand = snapshot.demands.entry(upstream).or_default();
                 let own =
@@ -89,23 +153,12 @@ impl Snapshot {
                     .into_iter()
                     .chain(demand.pause)
                     .min();
-                demand.hinted = demand.hinted.max(watch.hinted).max(row.modified);
+                demand.hinted = demand.hinted.max(watcher.watch.hinted).max(row.modified);
             }
-            let previews = apps::children(view, app)?
-                .into_iter()
-                .filter_map(|(name, row)| Some((row.spec.delivery.parent?.branch?, name)));
             snapshot.watchers.push(Watcher {
-                app: app.clone(),
-                spec: row.spec.clone(),
-                running: row.running,
-                watch,
-                requested: pushes::requested_branches(view, app)?,
-                rolled_out: instances::rollouts(view, app, None, 1)?
-                    .items
-                    .pop()
-                    .and_then(|(_, last)| last.commit),
-                previews: previews.collect(),
-                leaving: leaving.iter().map(|(name, _)| name.clone()).collect(),
+                previews: previews.remove(app).unwrap_or_default(),
+                leaving: leaving.iter().map(|(name, _)| Name::clone(name)).collect(),
+                ..watcher.clone()
             });
         }
         let forget = |app: Name| {
@@ -115,12 +168,20 @@ impl Snapshot {
             )
         };
         snapshot.leftovers.extend(watches.into_keys().map(forget));
-        let used: BTreeSet<Name> = apps
+        let used: BTreeSet<Name> = staying
             .iter()
-            .flat_map(|(app, row)| row.spec.source.pushed_to().into_iter().chain([app.clone()]))
+            .flat_map(|(app, source)| {
+                source
+                    .row
+                    .spec
+                    .source
+                    .pushed_to()
+                    .into_iter()
+                    .chain([Name::clone(app)])
+            })
             .collect();
         for (app, repository) in pushes::repositories(view)? {
-            if used.contains(&app) {
+            if used.contains(&app) || apps::get(view, &app)?.is_some_and(|row| !row.deleting) {
                 snapshot.kept.insert(app, repository.refs);
                 continue;
             }
@@ -138,44 +199,49 @@ impl Snapshot {
         }
         Ok(snapshot)
     }
+}
 
-    fn add_statuses(&mut self, view: &dyn View, app: &Name, row: &App) -> Result<(), Fault> {
-        let Some(declared_forge) = row.spec.delivery.push.report else {
-            return Ok(());
+fn read_statuses(
+    view: &dyn View,
+    app: &Name,
+    row: &App,
+) -> Result<Vec<(RolloutNumber, Status, Millis)>, Fault> {
+    let mut statuses = Vec::new();
+    let Some(declared_forge) = row.spec.delivery.push.report else {
+        return Ok(statuses);
+    };
+    for (number, rollout) in instances::rollouts(view, app, None, 3)?.items.into_iter().rev() {
+        let (Kind::Deploy { spec, .. }, Some(commit), Some(last)) =
+            (rollout.kind, rollout.commit, rollout.trail.last())
+        else {
+            continue;
         };
-        for (number, rollout) in instances::rollouts(view, app, None, 3)?.items.into_iter().rev() {
-            let (Kind::Deploy { spec, .. }, Some(commit), Some(last)) =
-                (rollout.kind, rollout.commit, rollout.trail.last())
-            else {
-                continue;
+        // The commit belongs to the repository that the rollout fetched, which may no longer be the declared one.
+        let spec = match rollout.release {
+            Some(release) => releases::get(view, app, release)?.map(|release| release.spec),
+            None => spec.map(|spec| *spec),
+        };
+        let Some(spec) = spec else { continue };
+        let forge = if spec.origin().has_commits_of(&row.spec.source) {
+            Some(declared_forge)
+        } else if spec.origin().has_commits_of(&spec.source) {
+            spec.delivery.push.report
+        } else {
+            None
+        };
+        if let (Some(forge), Some(repository)) = (forge, spec.origin().repository()) {
+            let status = Status {
+                app: app.clone(),
+                forge,
+                repository: repository.to_owned(),
+                login_secret: spec.login_secret.clone(),
+                commit,
+                state: rollout.step.into(),
             };
-            // The commit belongs to the repository that the rollout fetched, which may no longer be the declared one.
-            let spec = match rollout.release {
-                Some(release) => releases::get(view, app, release)?.map(|release| release.spec),
-                None => spec.map(|spec| *spec),
-            };
-            let Some(spec) = spec else { continue };
-            let forge = if spec.origin().has_commits_of(&row.spec.source) {
-                Some(declared_forge)
-            } else if spec.origin().has_commits_of(&spec.source) {
-                spec.delivery.push.report
-            } else {
-                None
-            };
-            if let (Some(forge), Some(repository)) = (forge, spec.origin().repository()) {
-                let status = Status {
-                    app: app.clone(),
-                    forge,
-                    repository: repository.to_owned(),
-                    login_secret: spec.login_secret.clone(),
-                    commit,
-                    state: rollout.step.into(),
-                };
-                self.statuses.push((number, status, last.at));
-            }
+            statuses.push((number, status, last.at));
         }
-        Ok(())
     }
+    Ok(statuses)
 }
 
 impl Pushes {
@@ -189,10 +255,22 @@ impl Pushes {
     }
 
     fn snapshot(&mut self, pass: &Pass) -> Arc<Snapshot> {
-        let changed = pass.read(deployments::changed);
-        let known = self.term.snapshot.take().filter(|(of, _)| *of == changed);
-        let snapshot = known.unwrap_or_else(|| (changed, Arc::new(pass.read(Snapshot::read))));
-        self.term.snapshot.insert(snapshot).1.clone()
+        let Term {
+            sources, snapshot, ..
+        } = &mut self.term;
+        pass.read(|view| {
+            let before = sources.revision();
+            let has_changed = sources.refresh(view, |app, row| Source::read(view, app, row))?;
+            // Leftovers belong to no source.
+            let is_current = |known: &Arc<Snapshot>| {
+                !has_changed && (known.leftovers.is_empty() || before == sources.revision())
+            };
+            let current = match snapshot.take().filter(is_current) {
+                Some(known) => known,
+                None => Arc::new(Snapshot::read(view, sources.values())?),
+            };
+            Ok(Arc::clone(snapshot.insert(current)))
+        })
     }
 
     async fn take(&mut self, pass: &Pass, steps: Vec<Step>) -> Result<(), PassError> {
@@ -301,26 +379,27 @@ impl Applier for Pushes {
         let failed_polls = snapshot.watchers.iter().filter_map(|Watcher { app, spec, .. }| {
             let upstream = Upstream::of(spec)?;
             let error = polls.error(&upstream)?;
-            Some(format!(
-                "app `{app}`: cannot check {} for new commits to deploy: {error}",
-                upstream.url
-            ))
+            Some(AppAlarm::PollFailed {
+                app: app.clone(),
+                url: upstream.url.clone(),
+                error: error.to_string(),
+            })
         });
-        let refused = refused
+        let refused = refused.iter().map(|(app, (.., why))| AppAlarm::PushRefused {
+            app: app.clone(),
+            reason: why.clone(),
+        });
+        let failed_reports = failed_reports
             .iter()
-            .map(|(app, (.., why))| format!("cannot deploy the pushed commit to app `{app}`: {why}"));
-        let failed_reports = failed_reports.iter().map(|(app, (_, why))| {
-            format!("cannot report the deploy status of app `{app}` to its git server: {why}")
-        });
+            .map(|(app, (_, why))| AppAlarm::StatusNotReported {
+                app: app.clone(),
+                error: why.clone(),
+            });
         pass.set_alarms(
-            "apps",
-            BTreeSet::from_iter(
-                failed_polls
-                    .chain(refused)
-                    .chain(failed_reports)
-                    .chain(missing_refs),
-            )
-            .into_iter(),
+            failed_polls
+                .chain(refused)
+                .chain(failed_reports)
+                .chain(missing_refs),
         );
         Ok(Next::new("waiting for pushes"))
     }
@@ -332,6 +411,7 @@ impl Applier for Pushes {
     async fn woken(&mut self) {
         let Term {
             applied,
+            sources,
             snapshot,
             polls,
             last_reported,
@@ -339,9 +419,9 @@ impl Applier for Pushes {
             reports_in_flight,
             ..
         } = &mut self.term;
-        let Some((seen, _)) = snapshot else {
+        if snapshot.is_none() {
             return std::future::pending().await;
-        };
+        }
         tokio::select! {
             () = polls.next() => {}
             Some(Ok((number, Status { app, state, .. }, sent))) = reports_in_flight.join_next() => match sent {
@@ -353,7 +433,7 @@ impl Applier for Pushes {
                     failed_reports.insert(app, (Millis(self.proposer.now().0 + RETRY_MS), why));
                 }
             },
-            () = deployments_changed(&*self.reader, *applied, Some(*seen)) => {}
+            () = deployments_changed(&*self.reader, *applied, Some(sources.revision())) => {}
         }
     }
 }

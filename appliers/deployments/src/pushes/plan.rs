@@ -1,5 +1,6 @@
 //! What the refs of a repository mean for an app that watches it. Pure.
 
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec, preview_name};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Head, REFS_MAX, Refs, Watch};
@@ -99,7 +100,7 @@ pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
 }
 
 /// The alarm for an app whose branch was renamed or deleted on its git server. A push to the cluster reports that itself.
-pub(super) fn missing_ref(watcher: &Watcher, refs: &Refs) -> Option<String> {
+pub(super) fn missing_ref(watcher: &Watcher, refs: &Refs) -> Option<AppAlarm> {
     let Watcher { app, spec, .. } = watcher;
     let reference = spec.source.reference();
     let parent = spec.delivery.parent.as_ref();
@@ -111,10 +112,10 @@ pub(super) fn missing_ref(watcher: &Watcher, refs: &Refs) -> Option<String> {
     if watcher.rolled_out.is_none() || pushes::declared_ref(spec, |name| refs.contains_key(name)).is_some() {
         return None;
     }
-    Some(format!(
-        "cannot deploy new commits to app `{app}`: its repository has no branch or tag `{reference}`; if \
-         the branch was renamed, run `onward app set {app} --ref BRANCH`"
-    ))
+    Some(AppAlarm::RefMissing {
+        app: app.clone(),
+        reference: reference.to_owned(),
+    })
 }
 
 /// The branches that were pushed to last have previews, up to the limit and until their end.
@@ -299,7 +300,12 @@ mod tests {
         watcher.rolled_out = Some(id('1'));
         let refs = |branch: &str| Refs::from([(format!("{BRANCHES}{branch}"), id('1'))]);
         assert_eq!(missing_ref(&watcher, &refs("master")), None);
-        assert!(missing_ref(&watcher, &refs("main")).unwrap().contains("`master`"));
+        assert!(
+            missing_ref(&watcher, &refs("main"))
+                .unwrap()
+                .to_string()
+                .contains("`master`")
+        );
     }
 
     #[test]

@@ -28,5 +28,7 @@ async fn a_commit_is_not_reported_to_a_repository_that_it_did_not_come_from() {
     };
     declared.delivery.push.report = Some(Forge::Gitea);
     bed.declare("shop", declared).await;
-    assert!(bed.read(Snapshot::read).statuses.is_empty());
+    let shop = Name("shop".into());
+    let statuses = bed.read(|view| read_statuses(view, &shop, &apps::get(view, &shop)?.unwrap()));
+    assert!(statuses.is_empty());
 }

@@ -2,6 +2,7 @@
 
 use super::plan::{Observed, Planner};
 use crate::state::App;
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     self, Absence, BackupCommand, DirectoryCommand, Operation, Purpose, Restoring,
@@ -250,16 +251,18 @@ impl Step<'_, '_> {
         }
         if !app.directories.is_leaving && !app.is_external {
             if is_observer {
-                self.planner.plan.alarms.push(format!(
-                    "app `{name}` stores its data on observer {home}, outside the active site: run `onward app move {name} NODE`"
-                ));
+                self.planner.plan.alarms.push(AppAlarm::DataOnObserver {
+                    app: name.clone(),
+                    node: home,
+                });
             }
             return None;
         }
         let Some(node) = self.destination() else {
-            self.planner.plan.alarms.push(format!(
-                "the data of app `{name}` cannot leave node {home}, because no other node can run the app; see `onward node list`"
-            ));
+            self.planner.plan.alarms.push(AppAlarm::DataCannotMove {
+                app: name.clone(),
+                node: home,
+            });
             return None;
         };
         // Each app is stopped while it moves, so the apps of one node take turns.

@@ -77,7 +77,9 @@ fn still_settled(
     {
         return BTreeSet::new();
     }
-    settled.retain(|name| old.apps().get(name).map(Arc::as_ptr) == new.apps().get(name).map(Arc::as_ptr));
+    for (name, _) in onward_node::differences(old.apps(), new.apps()) {
+        settled.remove(name);
+    }
     settled
 }
 
@@ -182,7 +184,7 @@ impl Applier for Scheduler {
         let (snapshot, applied) = self.snapshots.current();
         let observed = self.observe(pass, &snapshot.desired);
         let plan = plan::plan(&snapshot.desired, &observed);
-        pass.set_alarms("apps", plan.alarms.into_iter());
+        pass.set_alarms(plan.alarms);
         self.shortages.set(plan.shortages);
         let mut planned = HashSet::new();
         for (app, command) in plan.commands {

@@ -2,10 +2,11 @@
 
 use super::plan::Observed;
 use crate::desired::{Desired, Nodes, Usage};
-use crate::state::{App, Demand, Runtime};
+use crate::state::{App, Demand};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Reserve;
 use onward_statemachine::deployments::instances::{Instance, State};
+use onward_statemachine::deployments::nodes::Runtime;
 use onward_statemachine::deployments::nodes::{Exclusion, Exclusions};
 use onward_statemachine::machines::registry::Selector;
 use std::cmp::Reverse;
@@ -104,20 +105,10 @@ impl<'a> Placer<'a> {
 
     fn suits(&self, app: &App, selector: &Selector, node: NodeId) -> Result<(), Exclusion> {
         self.takes_work(node)?;
-        let runs = self.nodes.offer(node).is_none_or(|offer| match app.runtime {
-            Runtime::Container => offer.containers,
-            Runtime::Process => offer.processes,
-            Runtime::Static | Runtime::Undetected => true,
-        });
         if self.is_spared(node) {
-            Err(Exclusion::Server)
-        } else if !self.nodes.matches(node, selector) {
-            Err(Exclusion::Selector)
-        } else if !runs || (app.avoids_kubernetes && self.nodes.kubernetes.contains(&node)) {
-            Err(Exclusion::Runtime)
-        } else {
-            Ok(())
+            return Err(Exclusion::Server);
         }
+        self.nodes.fit(node, app.requirements, selector)
     }
 
     /// The nodes on which an app may run, regardless of their resources: only `home` if there is one, else those that match
@@ -151,7 +142,7 @@ impl<'a> Placer<'a> {
         let mut choice = self.candidates(app, &app.selector, home);
         // The source may have a Dockerfile. An app that already runs outside of containers stays where its runtime is.
         let has_containers = |node: &NodeId| self.nodes.offer(*node).is_some_and(|offer| offer.containers);
-        if app.runtime == Runtime::Undetected
+        if app.requirements.runtime == Runtime::Undetected
             && app.serving.active.is_empty()
             && choice.nodes.iter().any(has_containers)
         {

@@ -5,11 +5,13 @@
 use super::placement::Placer;
 use super::{queues, replicas, rollouts};
 use crate::desired::Desired;
-use crate::state::{App, Demand, Runtime};
+use crate::state::{App, Demand};
+use onward_node::alarms::AppAlarm;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{self, Name, Reserve, SCALING_FEATURE_LEVEL};
 use onward_statemachine::deployments::instances::{self, EndReport, Ending, LAUNCH_MAX, State, Step};
 use onward_statemachine::deployments::nodes::Exclusions;
+use onward_statemachine::deployments::nodes::Runtime;
 use onward_statemachine::deployments::{builds, data, jobs, releases};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Command, Millis, NodeId};
@@ -70,7 +72,7 @@ pub(super) struct Plan {
     /// The commands that launch replicas. The next plan must see their effect.
     pub(super) launches: Vec<Command>,
     /// Why apps cannot be placed.
-    pub(super) alarms: Vec<String>,
+    pub(super) alarms: Vec<AppAlarm>,
     pub(super) shortages: Shortages,
     /// When to plan again even if nothing changes.
     pub(super) wake_at: Option<Millis>,
@@ -123,7 +125,7 @@ impl Planner<'_> {
         if app.home().is_none() && !process.every_node {
             let shortage = Shortage {
                 selector: app.selector.clone(),
-                runtime: app.runtime,
+                runtime: app.requirements.runtime,
                 reserve: process.reserve,
                 count,
             };
@@ -197,10 +199,10 @@ impl Planner<'_> {
             && app.data.is_none()
             && self.placer.candidates(app, &app.selector, None).nodes.is_empty()
         {
-            self.plan.alarms.push(format!(
-                "no node can replace the replicas of app `{name}` on node {}; see `onward node list`",
-                replica.node
-            ));
+            self.plan.alarms.push(AppAlarm::NoReplacement {
+                app: name.clone(),
+                node: replica.node,
+            });
         }
         if let Some(data) = &app.data {
             let stands = match (&app.rollout, app.serving.active.as_slice()) {

@@ -66,7 +66,7 @@ fn nodes(planner: &mut Planner<'_>, (name, app): (&Name, &App), backlog: &Backlo
             let selector = backlog.selector.as_ref().unwrap_or(&app.selector).clone();
             let shortage = Shortage {
                 selector,
-                runtime: app.runtime,
+                runtime: app.requirements.runtime,
                 reserve: Reserve::default(),
                 count: 1,
             };

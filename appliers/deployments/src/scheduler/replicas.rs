@@ -6,6 +6,7 @@ use super::rollouts;
 use crate::state::{App, Demand};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Active, Command};
+use onward_statemachine::deployments::nodes::Exclusion;
 use onward_statemachine::{Command as AnyCommand, NodeId};
 use std::collections::BTreeSet;
 
@@ -152,7 +153,7 @@ fn misplaced(placer: &Placer<'_>, app: &App, node: NodeId) -> Option<String> {
         None if placer.is_spared(node) => Some(format!(
             "node {node} is a server, and `apps.run_on_servers` is false"
         )),
-        None if placer.nodes.matches(node, &app.selector) => None,
+        None if placer.nodes.fit(node, app.requirements, &app.selector) != Err(Exclusion::Selector) => None,
         None => Some(format!("node {node} does not match the app's node selector")),
     }
 }

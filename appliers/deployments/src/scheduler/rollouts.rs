@@ -5,6 +5,7 @@ use super::placement::staying;
 use super::plan::Planner;
 use crate::desired::Usage;
 use crate::state::{App, Demand};
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{
     Command, Kind, Launch, Rollout, RolloutNumber, State, Step,
@@ -327,9 +328,10 @@ impl<'a> Progress<'a> {
                 }
             }
             Some(None) if rollout.release.is_none() => {
-                planner.plan.alarms.push(format!(
-                    "app `{name}` is waiting for a builder, because all of them are unreachable or drained; see `onward node list`, or add one with `onward node set NODE --builder true`"
-                ));
+                planner
+                    .plan
+                    .alarms
+                    .push(AppAlarm::NoBuilder { app: name.clone() });
                 return true;
             }
             // Without a builder, the node may still be able to copy an existing release from another node.

@@ -6,6 +6,7 @@
 mod refresh;
 mod transfer;
 
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_servers_dns::tsig::Keys;
 use onward_servers_dns::{Notifications, Queries};
@@ -117,9 +118,12 @@ impl Applier for SecondaryZones {
             .iter()
             .filter(|(_, it)| pass.leads() && it.failures.0 > FAILURES_TOLERATED);
         let alarms: Vec<_> = failing
-            .map(|(zone, it)| format!("cannot transfer zone `{zone}`: {}", it.failures.1))
+            .map(|(zone, it)| SiteAlarm::TransferFailed {
+                zone: zone.to_string(),
+                error: it.failures.1.clone(),
+            })
             .collect();
-        pass.set_alarms("zones", alarms.into_iter());
+        pass.set_alarms(alarms);
         Ok(
             match self.zones.values().filter(|it| it.running.is_some()).count() {
                 0 => Next::new("waiting for the next zone refresh"),

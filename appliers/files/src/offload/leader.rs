@@ -3,9 +3,10 @@
 use super::files::{self, Plan, Planner};
 use super::remote::Settings;
 use super::transfer::{Target, record, step};
-use super::{TOPIC, alarm, health, segments};
+use super::{health, segments};
 use crate::Content;
 use anyhow::Result;
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_s3::Bucket;
 use onward_statemachine::files::bucket::{self, Step};
@@ -134,7 +135,7 @@ impl Applier for Offloader {
         let is_unused =
             self.settings.bucket.is_none() && pass.read(|view| bucket::list(view, None, 1)).items.is_empty();
         if is_unused || pass.status.feature_level < bucket::FEATURE_LEVEL {
-            pass.set_alarms(TOPIC, std::iter::empty());
+            pass.clear_alarms();
             return Ok(Next::new("offloading is off"));
         }
         // One damaged file or segment must not hold up the others.
@@ -152,8 +153,7 @@ impl Applier for Offloader {
             .map(|error| format!("{error:#}"));
         // Every node already raises an alarm if it cannot use the bucket at all.
         let alarms = error.iter().filter(|_| is_bucket_usable);
-        let alarms = alarms.map(|error| alarm(format!("offloading failed and will be retried: {error}")));
-        pass.set_alarms(TOPIC, Vec::from_iter(alarms).into_iter());
+        pass.set_alarms(alarms.map(|error| ServerAlarm::OffloadFailed { error: error.clone() }));
         let next = Next::new("waiting for data to offload");
         match error {
             _ if was_busy => Ok(next.after(Duration::ZERO)),

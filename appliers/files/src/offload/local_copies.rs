@@ -1,10 +1,11 @@
 //! Each node's loop, which checks its access to the bucket and removes its copies of offloaded content.
 
-use super::{TOPIC, alarm, health};
+use super::health;
 use crate::Content;
 use crate::incoming::{blocking, failed};
 use crate::store::GRACE;
 use onward_node::FilesError;
+use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::Revision;
 use onward_statemachine::files::bucket::{self, Object, State};
@@ -101,7 +102,13 @@ impl Applier for LocalCopies {
         if Instant::now() >= self.check_at || self.content.remote.health.error.get().is_some() {
             self.check_bucket().await;
         }
-        pass.set_alarms(TOPIC, self.content.remote.health.problem().map(alarm).into_iter());
+        pass.set_alarms(
+            self.content
+                .remote
+                .health
+                .problem()
+                .map(|problem| ServerAlarm::BucketUnusable { problem }),
+        );
         if self.content.remote.health.error.get().is_some() {
             return Ok(Next::new("waiting for the offload bucket"));
         }

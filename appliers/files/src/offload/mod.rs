@@ -20,12 +20,6 @@ use serde::{Deserialize, Serialize};
 
 /// The settings section of the bucket.
 const SECTION: &str = "offload.s3";
-/// The topic of alarms.
-const TOPIC: &str = "files";
-
-fn alarm(problem: impl std::fmt::Display) -> String {
-    format!("{problem}; see `onward offload status`")
-}
 
 /// The settings for offloading.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -7,6 +7,7 @@ mod plan;
 
 use client::Netbox;
 pub use config::Config;
+use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{
     BoxFuture, CallError, Freshness, InventorySource, Live, Member, NodeContext, SyncPlan, Unsealed,
@@ -112,12 +113,10 @@ impl Applier for Schedule {
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let result = self.synchronize(pass).await;
-        let alarm = result.as_ref().err().map(|error| {
-            format!(
-                "the scheduled NetBox synchronization failed: {error}; see `onward machine sync --dry-run`"
-            )
+        let alarm = result.as_ref().err().map(|error| SiteAlarm::NetboxFailed {
+            error: error.to_string(),
         });
-        pass.set_alarms("machines", alarm.into_iter());
+        pass.set_alarms(alarm);
         let state = match result {
             Ok(changes) => format!("the last synchronization changed {changes} objects"),
             Err(error) => {

@@ -3,7 +3,8 @@
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::machines::power::{self, Action, Command, Order, RETIRED_MS};
 use onward_statemachine::machines::registry::{self, Machine, Selector, Serial, State};
-use onward_statemachine::{Fault, Millis, View, every, recovery, secrets};
+use onward_statemachine::{Cursor, Event, Fault, Millis, View, every, recovery, secrets};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// The most that are switched off between two looks.
@@ -14,7 +15,67 @@ const PAUSE_MS: u64 = 3_600_000;
 /// Orders machines that retire to be switched off.
 pub struct Retirement {
     /// The secret with the accounts of the controllers.
-    pub accounts_secret: String,
+    accounts_secret: String,
+    cursor: Cursor,
+    /// The machines that are retiring or retired.
+    leaving: BTreeSet<Serial>,
+}
+
+impl Retirement {
+    pub fn new(accounts_secret: String) -> Self {
+        Retirement {
+            accounts_secret,
+            cursor: Cursor::default(),
+            leaving: BTreeSet::new(),
+        }
+    }
+
+    fn refresh(&mut self, view: &dyn View) -> Result<(), Fault> {
+        let is_logged = self.cursor.advance(view, None, |event| {
+            if let Event::Registry(registry::Event::StateChanged { serial, .. }) = event {
+                self.leaving.insert(serial.clone());
+            }
+        })?;
+        if !is_logged {
+            let leaving = Selector::parse("state in (retiring, retired)").expect("it is sound");
+            let machines = every(|after| registry::list(view, &leaving, after, AT_ONCE));
+            self.leaving = machines
+                .map(|machine| Ok(machine?.serial))
+                .collect::<Result<_, Fault>>()?;
+        }
+        Ok(())
+    }
+
+    /// The machines to switch off, with the reason.
+    fn plan(&mut self, view: &dyn View, now: Millis) -> Result<Vec<(Serial, &'static str)>, Fault> {
+        let mut found = Vec::new();
+        // Without accounts, this cluster carries out no orders.
+        if secrets::get(view, &self.accounts_secret)?.is_none() {
+            return Ok(found);
+        }
+        self.refresh(view)?;
+        for serial in self.leaving.clone() {
+            let machine = registry::get(view, &serial)?;
+            let Some((machine, reason)) = machine.and_then(|machine| match machine.status.state {
+                State::Retiring => Some((machine, "the machine is being retired; its disks are not wiped")),
+                State::Retired if now.since(machine.status.since) <= RETIRED_MS => {
+                    Some((machine, "the machine is retired"))
+                }
+                _ => None,
+            }) else {
+                self.leaving.remove(&serial);
+                continue;
+            };
+            let order = power::get(view, &serial)?.map(|power| power.order);
+            if is_due(&machine, order.as_ref(), now) && !recovery::pauses_machine(view, &machine)? {
+                found.push((serial, reason));
+            }
+            if found.len() == AT_ONCE {
+                break;
+            }
+        }
+        Ok(found)
+    }
 }
 
 impl Applier for Retirement {
@@ -26,7 +87,7 @@ impl Applier for Retirement {
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
         let now = pass.now();
-        for (serial, reason) in pass.read(|view| plan(view, &self.accounts_secret, now)) {
+        for (serial, reason) in pass.read(|view| self.plan(view, now)) {
             let order = Command::Order {
                 serial,
                 action: Action::Off,
@@ -39,37 +100,10 @@ impl Applier for Retirement {
     }
 }
 
-/// The machines to switch off, with the reason.
-fn plan(view: &dyn View, accounts: &str, now: Millis) -> Result<Vec<(Serial, &'static str)>, Fault> {
-    let mut found = Vec::new();
-    // Without accounts, this cluster carries out no orders.
-    if secrets::get(view, accounts)?.is_none() {
-        return Ok(found);
-    }
-    let leaving = Selector::parse("state in (retiring, retired)").expect("it is sound");
-    for machine in every(|after| registry::list(view, &leaving, after, AT_ONCE)) {
-        let machine = machine?;
-        let order = power::get(view, &machine.serial)?.map(|power| power.order);
-        if is_due(&machine, order.as_ref(), now) && !recovery::pauses_machine(view, &machine)? {
-            let reason = match machine.status.state {
-                State::Retiring => "the machine is being retired; its disks are not wiped",
-                _ => "the machine is retired",
-            };
-            found.push((machine.serial, reason));
-        }
-        if found.len() == AT_ONCE {
-            break;
-        }
-    }
-    Ok(found)
-}
-
 /// Whether a machine that leaves service, and whose last order is `order`, is to be switched off now.
 fn is_due(machine: &Machine, order: Option<&Order>, now: Millis) -> bool {
     let (since, is_retired) = (machine.status.since, machine.status.state == State::Retired);
-    if machine.bmc.as_ref().is_none_or(|bmc| bmc.address.is_none())
-        || is_retired && now.since(since) > RETIRED_MS
-    {
+    if machine.bmc.as_ref().is_none_or(|bmc| bmc.address.is_none()) {
         return false;
     }
     let Some(order) = order else { return true };

@@ -161,6 +161,8 @@ pub enum Instruction {
     Service {
         name: String,
     },
+    /// Returns the text of each alarm with its [encoding](onward_node::alarms::Alarm::encode). Agents of 0.2 close the stream.
+    Alarms,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

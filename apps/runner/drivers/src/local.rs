@@ -21,7 +21,7 @@ use std::time::Duration;
 const PAUSE_SETTLE: Duration = Duration::from_millis(50);
 
 /// Runs blocking work on another thread. Returns the default if the runtime shuts down first.
-async fn blocking<T: Default + Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
+pub(crate) async fn blocking<T: Default + Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     tokio::task::spawn_blocking(work).await.unwrap_or_default()
 }
 

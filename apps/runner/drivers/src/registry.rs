@@ -264,11 +264,6 @@ impl Registry {
         }
     }
 
-    /// Whether all instances run on this machine.
-    pub fn are_local(&self) -> bool {
-        self.drivers.iter().all(|driver| driver.capabilities().is_local)
-    }
-
     /// Describes the limit that an instance exceeds, as the end of a sentence about the instance.
     pub async fn exceeded_limit(
         &self,

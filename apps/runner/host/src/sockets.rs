@@ -28,7 +28,7 @@ impl Network {
     }
 }
 
-/// The TCP sockets of one network namespace at one moment.
+/// The TCP sockets of one network namespace at one moment, sorted by local port.
 pub struct Sockets(Vec<TcpNetEntry>);
 
 impl Sockets {
@@ -37,7 +37,9 @@ impl Sockets {
         let tables = open(pid)
             .into_iter()
             .flat_map(|process| [process.tcp(), process.tcp6()]);
-        Sockets(tables.flatten().flatten().collect())
+        let mut sockets = Vec::from_iter(tables.flatten().flatten());
+        sockets.sort_by_key(|socket| socket.local_address.port());
+        Sockets(sockets)
     }
 
     /// The addresses that these processes listen on.
@@ -71,9 +73,12 @@ impl Sockets {
     }
 
     fn on(&self, port: u16) -> impl Iterator<Item = &TcpNetEntry> {
-        self.0
+        let first = self
+            .0
+            .partition_point(|socket| socket.local_address.port() < port);
+        self.0[first..]
             .iter()
-            .filter(move |socket| socket.local_address.port() == port)
+            .take_while(move |socket| socket.local_address.port() == port)
     }
 }
 

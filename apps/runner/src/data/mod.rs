@@ -5,12 +5,11 @@ mod usage;
 
 pub use usage::DataUsage;
 
+use crate::platform::Platform;
 use crate::{Assignment, DataLocation, Link, Report};
 use onward_node::CallError;
-use onward_runner_drivers::kubernetes::claim_name;
 use onward_runner_host::data::{DataReport, Store};
 use onward_statemachine::NodeId;
-use onward_statemachine::deployments::agents::kubernetes::KubernetesCluster;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, Problem};
 use std::collections::BTreeMap;
@@ -25,8 +24,7 @@ pub(crate) struct AppData {
     pub(crate) store: Store,
     /// The directory with the records of this node's instances.
     pub(crate) instances: PathBuf,
-    /// The cluster whose volume claims have the data instead of `store`.
-    pub(crate) kubernetes: Option<KubernetesCluster>,
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) last_seen: Mutex<BTreeMap<Name, LastSeen>>,
 }
 
@@ -34,7 +32,7 @@ impl AppData {
     /// What to report in a cluster whose directories have no identities yet.
     pub(crate) fn changes(&self, assignment: &Assignment) -> BTreeMap<Name, DataReport> {
         let levels = data::FEATURE_LEVEL..data::DIRECTORIES_FEATURE_LEVEL;
-        if !levels.contains(&assignment.feature_level) || self.kubernetes.is_some() {
+        if !levels.contains(&assignment.feature_level) || !self.platform.has_directories() {
             return BTreeMap::new();
         }
         let settled = assignment.catalog.iter().filter(|(_, entry)| !entry.is_restoring);
@@ -65,8 +63,8 @@ impl AppData {
     /// Reports an app's data if there are any and no node has reported them yet.
     pub(crate) async fn report_first(&self, app: &Name) -> Result<(), CallError> {
         let assignment = self.link.assignment();
-        if let Some(cluster) = &self.kubernetes {
-            return self.report_claim(&assignment, cluster, app).await;
+        if let Some(volume) = self.platform.volume(app) {
+            return self.report_volume(&assignment, app, volume).await;
         }
         if assignment.feature_level >= data::FEATURE_LEVEL
             && *assignment.data(app) == DataLocation::Nowhere
@@ -80,11 +78,11 @@ impl AppData {
     }
 
     /// The content of a claim is not visible, so an app with volumes has data from its first start.
-    async fn report_claim(
+    async fn report_volume(
         &self,
         assignment: &Assignment,
-        cluster: &KubernetesCluster,
         app: &Name,
+        path: String,
     ) -> Result<(), CallError> {
         let has_volumes = assignment.apps.get(app).is_some_and(|app| {
             app.releases
@@ -95,11 +93,7 @@ impl AppData {
             let report = Report::DataFound {
                 app: app.clone(),
                 store: Uuid::from_u64_pair(0, self.node.0),
-                path: format!(
-                    "{}/persistentvolumeclaim/{}",
-                    cluster.namespace,
-                    claim_name(cluster, app)
-                ),
+                path,
             };
             self.link.report(report).await?;
         }
@@ -108,13 +102,10 @@ impl AppData {
 
     /// Refuses to read or replace data that are not on this machine.
     pub(crate) fn check_is_local(&self) -> Result<(), String> {
-        match self.kubernetes {
-            Some(_) => Err(
-                "Onward cannot copy data to or from Kubernetes; use the cluster's volume snapshots"
-                    .to_owned(),
-            ),
-            None => Ok(()),
+        if self.platform.has_directories() {
+            return Ok(());
         }
+        Err("Onward cannot copy data to or from Kubernetes; use the cluster's volume snapshots".to_owned())
     }
 
     /// Checks that the directory in place is the one that the app must use. Nothing may run on it or back it up before that.
@@ -191,7 +182,7 @@ impl AppData {
             return None;
         };
         // The driver checks the claim.
-        let here = self.kubernetes.is_some() || self.store.id().is_ok_and(|id| id == data.store);
+        let here = !self.platform.has_directories() || self.store.id().is_ok_and(|id| id == data.store);
         (!here).then(|| {
             format!(
                 "the app's data was not found in {} on this node; check that the disk is mounted and that \

@@ -46,12 +46,12 @@ pub(super) struct Synced {
 
 impl AppData {
     pub(crate) fn has_identities(&self, assignment: &Assignment) -> bool {
-        assignment.feature_level >= DIRECTORIES_FEATURE_LEVEL && self.kubernetes.is_none()
+        assignment.feature_level >= DIRECTORIES_FEATURE_LEVEL && self.platform.has_directories()
     }
 
     /// Synchronizes each app whose directories or record have changed, for as long as it is polled.
     pub(crate) async fn run(&self, tasks: &Tasks) {
-        if self.kubernetes.is_some() {
+        if !self.platform.has_directories() {
             return;
         }
         let task = tasks.add(NAME, Vec::new());

@@ -12,24 +12,25 @@ use crate::data::AppData;
 use crate::failure::show_error;
 use crate::jobs::Jobs;
 use crate::orders::Orders;
+use crate::platform::Platform;
 use crate::steps::Steps;
 use crate::stop::Stopper;
-use crate::{Assignment, InFlight, InstanceRecord, Link, Receipt, Report};
+use crate::{AssignedApp, Assignment, InFlight, InstanceRecord, Link, Receipt, Report};
 use futures::StreamExt;
-use onward_node::{CallError, Tasks};
+use onward_node::{CallError, Tasks, differences};
 use onward_runner_drivers::{InstanceId, ProgramKind, Registry, Status};
-use onward_runner_host::processes::memory_total_bytes;
 use onward_statemachine::deployments;
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::State;
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use plan::{Action, Observed};
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 const NAME: &str = "rollouts";
-/// The maximum time between two passes.
+/// The maximum time between two passes over all apps. The passes in between cover only busy apps and those that have changed.
 const TICK: Duration = Duration::from_millis(500);
 /// How often the machine is searched for stray instances.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
@@ -41,6 +42,7 @@ const DATA_INTERVAL: Duration = Duration::from_secs(1);
 pub(crate) struct Reconciler {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) drivers: Arc<Registry>,
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) capacity: Capacity,
     pub(crate) steps: Steps,
     pub(crate) stopper: Stopper,
@@ -50,6 +52,23 @@ pub(crate) struct Reconciler {
     pub(crate) orders: Arc<Orders>,
 }
 
+/// The part of an assignment with the apps that are busy, or have changed since `before`.
+fn only_changed(
+    assignment: &Assignment,
+    before: &BTreeMap<Name, Arc<AssignedApp>>,
+    mut names: BTreeSet<Name>,
+) -> Arc<Assignment> {
+    names.extend(differences(before, &assignment.apps).map(|(name, _)| name.clone()));
+    let apps = names.into_iter().filter_map(|name| {
+        let app = Arc::clone(assignment.apps.get(&name)?);
+        Some((name, app))
+    });
+    Arc::new(Assignment {
+        apps: Arc::new(apps.collect()),
+        ..assignment.clone()
+    })
+}
+
 impl Reconciler {
     pub(crate) async fn run(self: &Arc<Self>, tasks: &Tasks) {
         let task = tasks.add(NAME, Vec::new());
@@ -57,6 +76,8 @@ impl Reconciler {
         let mut exits = self.drivers.exits();
         let mut search_at = Instant::now();
         let mut check_data_at = Instant::now();
+        let mut check_all_at = Instant::now();
+        let (mut known, mut busy) = (Arc::default(), BTreeSet::new());
         loop {
             let mut observed = Observed::default();
             let offline = self.orders.offline.as_ref();
@@ -68,10 +89,17 @@ impl Reconciler {
                 search_at = Instant::now() + SEARCH_INTERVAL;
                 observed.found = found;
             }
-            let assignment = self.link.assignment();
+            let mut assignment = self.link.assignment();
             if Instant::now() >= check_data_at {
                 check_data_at = Instant::now() + DATA_INTERVAL;
                 observed.data_changes = self.data.changes(&assignment);
+            }
+            observed.offer = self.offer(&assignment);
+            let before = std::mem::replace(&mut known, Arc::clone(&assignment.apps));
+            if Instant::now() >= check_all_at {
+                check_all_at = Instant::now() + TICK;
+            } else {
+                assignment = only_changed(&assignment, &before, busy);
             }
             observed.statuses = self.statuses(&assignment).await;
             if let Some(offline) = offline {
@@ -79,22 +107,20 @@ impl Reconciler {
                 observed.restarted = plan::restarted(&assignment, &observed.statuses);
                 offline.restarted.set(observed.restarted.clone());
             }
-            // An offer would bring back the node of a Kubernetes cluster that was just removed.
-            let is_removed = !self.drivers.are_local() && !assignment.is_kubernetes;
-            observed.offer =
-                (assignment.feature_level >= deployments::FEATURE_LEVEL && !is_removed).then(|| self.offer());
             observed.capacity = (assignment.feature_level >= deployments::apps::SCALING_FEATURE_LEVEL)
                 .then(|| self.capacity.clone());
             observed.now = self.link.now();
             let plan = plan::plan(&assignment, &observed);
             self.launch(&mut actions, &plan.actions);
             task.set(actions.summary());
+            busy = plan.busy;
+            busy.extend(observed.restarted.into_keys().map(|id| id.app));
             let delay_ms = plan.wake_at.map_or(u64::MAX, |at| at.since(observed.now).max(1));
             tokio::select! {
-                () = tokio::time::sleep(TICK.min(Duration::from_millis(delay_ms))) => {}
+                () = tokio::time::sleep_until(check_all_at.min(Instant::now() + TICK.min(Duration::from_millis(delay_ms)))) => {}
                 () = actions.finished() => {}
                 () = self.link.changed(assignment.revision) => {}
-                Some(_) = exits.next() => {}
+                Some(id) = exits.next() => drop(busy.insert(id.app)),
             }
             for error in actions.take_errors() {
                 show_error(&task, NAME, error);
@@ -131,18 +157,15 @@ impl Reconciler {
         statuses
     }
 
-    fn offer(&self) -> Offer {
-        // Kubernetes decides whether a pod fits.
-        let memory_bytes = if self.drivers.are_local() {
-            memory_total_bytes()
-        } else {
-            u64::MAX
-        };
-        Offer {
+    fn offer(&self, assignment: &Assignment) -> Option<Offer> {
+        if assignment.feature_level < deployments::FEATURE_LEVEL {
+            return None;
+        }
+        Some(Offer {
             containers: self.drivers.can_run(ProgramKind::Image),
             processes: self.drivers.can_run(ProgramKind::Tree),
-            memory_mib: u32::try_from(memory_bytes >> 20).unwrap_or(u32::MAX),
-        }
+            memory_mib: self.platform.memory_mib(assignment)?,
+        })
     }
 
     fn launch(self: &Arc<Self>, actions: &mut InFlight<Action>, planned: &[Action]) {

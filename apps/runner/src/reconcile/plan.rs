@@ -118,11 +118,14 @@ pub(super) struct Plan {
     pub(super) actions: Vec<Action>,
     /// When the backoff of a step expires.
     pub(super) wake_at: Option<Millis>,
+    /// The apps that have an action, or a step that waits.
+    pub(super) busy: BTreeSet<Name>,
 }
 
 pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     for (name, app) in assignment.apps.iter() {
+        let planned = plan.actions.len();
         plan_app(&mut plan, observed, name, app);
         for (id, instance) in &app.instances {
             match instance.state {
@@ -136,6 +139,9 @@ pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
                 // The rollout's steps handle the other instances that do not serve yet.
                 _ => {}
             }
+        }
+        if plan.actions.len() > planned || app.step.is_some() {
+            plan.busy.insert(name.clone());
         }
     }
     if let Some(offer) = observed.offer

@@ -4,6 +4,7 @@ use super::{Replica, StepEnd, early_exit, exit_reason};
 use crate::commands::Commands;
 use crate::failure::Failure;
 use crate::health::{self, Unhealthy};
+use crate::platform::Platform;
 use crate::scratch::Scratch;
 use crate::{LocalIngress, Settings};
 use onward_node::Live;
@@ -25,6 +26,7 @@ const OWN_PORT_TIMEOUT: Duration = Duration::from_secs(10);
 const OWN_PORT_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct Checker {
+    pub(crate) platform: Arc<dyn Platform>,
     pub(crate) drivers: Arc<Registry>,
     pub(crate) ingress: Arc<dyn LocalIngress>,
     pub(crate) commands: Arc<Commands>,
@@ -116,13 +118,7 @@ impl Checker {
         if let Some(found) = wrong_address::detect(process, &activity) {
             return Failure::permanent(format!("{}: {by_what}; {reason}", found.reason)).into();
         }
-        if !self.drivers.are_local() {
-            reason += "; check the app's `port`, and that the servers can reach the addresses of pods (otherwise use \
-                 `onward kubernetes add --node-ports`)";
-        } else if activity.listens.is_empty() {
-            reason += "; the app is not listening on any port (if it does not need one, run it as a worker with \
-                 `--process NAME=COMMAND`)";
-        }
+        reason += self.platform.diagnose(!activity.listens.is_empty());
         StepEnd::Failed(Failure {
             reason: self.drivers.with_output(&reason, id).await,
             // Each attempt takes the whole time.

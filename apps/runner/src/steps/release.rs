@@ -258,7 +258,9 @@ impl Releaser {
         let made = self.artifacts.make(code, inputs).await?;
         let mut spec = spec.clone();
         spec.lineage.findings = match (&made, &spec.site) {
-            _ if !spec.lineage.heeds_source || self.artifacts.registry.is_some() => Findings::default(),
+            _ if !spec.lineage.heeds_source || self.artifacts.platform.registry().is_some() => {
+                Findings::default()
+            }
             (Artifact::Image(id), None) => {
                 self.artifacts
                     .images

@@ -2,15 +2,15 @@
 
 use super::{POLL_INTERVAL, Target};
 use crate::deployments::create;
-use crate::deployments::declare::first_deploy_hint;
+use crate::deployments::declare::{first_deploy_hint, is_too_old};
 use crate::deployments::follow::{Wait, follow};
 use crate::deployments::reason::with_quoted;
 use crate::shell::{Failure, Result, Session, duration, printable};
 use clap::Args;
-use onward_api_client::client::Consistency;
-use onward_api_client::wire::Stamped;
+use onward_api_client::client::{Client, Consistency, Paging};
 use onward_api_client::wire::addons::{Addon, AddonState};
-use onward_api_client::wire::rollouts::NewRelease;
+use onward_api_client::wire::rollouts::{Kind, Queued, Rollout};
+use onward_api_client::wire::{Nothing, Stamped};
 use std::time::{Duration, Instant};
 
 /// Arguments of `addon add`.
@@ -59,14 +59,15 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let Target { app, kind } = &target;
     let existing = target.find(&session.client).await?;
     if let Some(addon) = &existing {
-        super::refuse_if_stuck(&session.client, &target, &addon.value).await?;
+        super::refuse_if_stuck(&target, &addon.value)?;
     }
     let is_new = existing.is_none();
     let is_new_app = create::find(session, app).await?.is_none();
     if is_new_app {
         create::create(session, app, None).await?;
     }
-    let requested = match session.client.addon_add(app, kind).await.map_err(Failure::from) {
+    let deploys = !no_deploy && !waiting.no_wait;
+    let requested = match request(session, &target, deploys).await {
         Ok(requested) => requested,
         Err(failure) => {
             if is_new_app && !matches!(failure, Failure::Unknown(_)) {
@@ -110,16 +111,54 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         .clone()
         .with_consistency(Consistency::AtLeast(addon.revision));
     let current = client.app_get(app).await?.value;
+    if deploys && let Some(rollout) = rollout_after(&client, app, requested.revision).await? {
+        session.output.message(&ready);
+        let queued = Stamped {
+            value: Queued { rollout },
+            revision: addon.revision,
+            age_ms: None,
+        };
+        return follow(session, app, queued, &Wait::up_to(waiting.wait)).await;
+    }
     let next_step = if current.serving.release.is_none() {
         first_deploy_hint(app, &current.spec)
-    } else if no_deploy || !current.running {
-        format!("run `onward deploy {app}` to roll out these variables")
     } else {
-        session.output.message(&ready);
-        let queued = session.client.app_release(app, &NewRelease::default()).await?;
-        return follow(session, app, queued, &Wait::up_to(waiting.wait)).await;
+        format!("run `onward deploy {app}` to roll out these variables")
     };
     session.output.done(&addon, |_| format!("{ready}\n{next_step}"))
+}
+
+async fn request(
+    session: &Session<'_>,
+    Target { app, kind }: &Target,
+    deploys: bool,
+) -> Result<Stamped<Nothing>> {
+    if deploys {
+        match session.client.addon_add_and_deploy(app, kind).await {
+            Err(error) if is_too_old(&error) => {}
+            requested => return Ok(requested?),
+        }
+    }
+    Ok(session.client.addon_add(app, kind).await?)
+}
+
+/// The rollout that the servers started for an add-on that was requested at `revision`.
+async fn rollout_after(client: &Client, app: &str, revision: u64) -> Result<Option<u64>> {
+    let newest = client
+        .rollout_list(
+            app,
+            Paging {
+                limit: Some(1),
+                cursor: None,
+            },
+        )
+        .await?
+        .value
+        .items
+        .pop();
+    let is_new =
+        |rollout: &Rollout| rollout.created > revision && matches!(rollout.what, Kind::Deploy { .. });
+    Ok(newest.filter(is_new).map(|rollout| rollout.rollout))
 }
 
 /// Removes an add-on that never got a database, and the app if this command created it.

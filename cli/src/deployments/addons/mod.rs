@@ -161,7 +161,7 @@ impl Target {
         let mut is_announced = false;
         loop {
             let addon = self.get(&session.client).await?;
-            refuse_if_stuck(&session.client, self, &addon).await?;
+            refuse_if_stuck(self, &addon)?;
             // An external database is ready a moment before its service app exists.
             let is_starting = (addon.state == AddonState::Creating && addon.failure.is_none())
                 || (addon.external && started.elapsed() < START_TIMEOUT / 10);
@@ -196,21 +196,9 @@ impl Target {
     }
 }
 
-/// Fails for an add-on that will not start by itself, because it is stopped or lacks its data.
-async fn refuse_if_stuck(client: &Client, target: &Target, addon: &Addon) -> Result {
-    let is_stuck = match (addon.health.as_deref(), &addon.service_app) {
-        (Some("stopped"), _) => true,
-        (Some("down" | "degraded"), Some(service)) if !addon.external => {
-            let copies = client.app_data_copies(service).await?.value.copies;
-            let data = client.app_get(service).await?.value.data;
-            data.is_some_and(|data| {
-                data.waiting_since.is_some() || copies.iter().all(|copy| copy.state != "current")
-            })
-        }
-        _ => false,
-    };
+fn refuse_if_stuck(target: &Target, addon: &Addon) -> Result {
     match &addon.health_reason {
-        Some(reason) if is_stuck => Err(Failure::Refused(format!(
+        Some(reason) if addon.stuck => Err(Failure::Refused(format!(
             "{target} is not available: {}",
             printable(reason)
         ))),

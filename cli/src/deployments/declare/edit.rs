@@ -1,13 +1,12 @@
 //! Applies the arguments of `app set` to a declaration.
 
-use super::OF_CODE;
 use super::arguments::{CRLF_ADVICE, Set};
 use crate::shell::{Failure, LabelChange, Result, unique};
 use onward_api_client::wire::latest::apps::{Auth, Route, Spec};
 use serde_json::{Value, json};
 
 /// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.
-pub(super) fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
+fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
     let fields = spec.as_object_mut()?;
     match path.split_once('.') {
         Some((first, rest)) if value.is_null() => put(fields.get_mut(first)?, rest, value),
@@ -17,7 +16,7 @@ pub(super) fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
     }
 }
 
-pub(super) fn parsed(spec: Value) -> Result<Spec> {
+fn parsed(spec: Value) -> Result<Spec> {
     serde_json::from_value(spec)
         .map_err(|error| Failure::usage(format!("invalid app configuration: {error}")))
 }
@@ -62,7 +61,20 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
         (
             "image",
             json!(set.image),
-            &[&OF_CODE[..], &["archive", "spa"]].concat(),
+            &[
+                "source",
+                "archive",
+                "build",
+                "build_env",
+                "build_secrets",
+                "dockerfile",
+                "base_image",
+                "static",
+                "spa",
+                "detect",
+                "directory",
+                "system_packages",
+            ],
         ),
         ("archive", json!(set.archive), &["source", "image"]),
         ("source.repository", json!(set.repository), &["archive", "image"]),

@@ -9,43 +9,12 @@ pub(super) use arguments::{Scale, Set};
 use super::follow::follow;
 use crate::documents;
 use crate::shell::{Failure, Result, Session, printable, unique};
-use edit::{changed, parsed, put};
-use onward_api_client::client::{Error, Paging};
+use edit::changed;
+use onward_api_client::client::Error;
+use onward_api_client::wire::Stamped;
 use onward_api_client::wire::latest::apps::{App, Spec};
-use onward_api_client::wire::rollouts::NewRelease;
+use onward_api_client::wire::rollouts::Queued;
 use serde_json::{Map, Value, json};
-
-/// The fields that say which code runs, and how it is built.
-const OF_CODE: [&str; 10] = [
-    "source",
-    "build",
-    "build_env",
-    "build_secrets",
-    "dockerfile",
-    "base_image",
-    "static",
-    "detect",
-    "directory",
-    "system_packages",
-];
-/// The fields that take effect without a release.
-const WITHOUT_RELEASE: [&str; 15] = [
-    "replicas",
-    "single",
-    "paused",
-    "placement",
-    "ports",
-    "publish_at",
-    "every_node",
-    "hung_after_s",
-    "log_requests",
-    "backup",
-    "route_options",
-    "auth",
-    "push",
-    "environments",
-    "previews",
-];
 
 pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scale) -> Result {
     let App {
@@ -115,7 +84,10 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));
     let mut spec = changed(base, *arguments)?;
     env_files::apply(session, &app, &mut spec, imported).await;
-    let done = session.client.app_set(&app, &spec, expect).await?;
+    let done = session
+        .client
+        .app_configure(&app, &spec, expect, !no_deploy)
+        .await?;
     let mut declared = format!("app {app} configured at revision {}", done.revision);
     let changes = before
         .map(|before| differences(&before, &fields(&spec)))
@@ -152,25 +124,21 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
             &format!("; the pending deploy keeps its configuration, so run `onward deploy {app}` again");
     }
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
-    let takes_release = |change: &String| {
-        !WITHOUT_RELEASE
-            .iter()
-            .any(|field| change.split([' ', '.']).next() == Some(field))
+    if let Some(rollout) = done.value.rollout {
+        session.output.message(&declared);
+        let queued = Stamped {
+            value: Queued { rollout },
+            revision: done.revision,
+            age_ms: None,
+        };
+        return follow(session, &app, queued, &wait).await;
+    }
+    let needs_deploy = match done.value.requires.as_deref() {
+        Some(requires) => requires != "nothing",
+        // Servers of 0.2 do not tell.
+        None => session.client.app_get(&app).await?.value.needs_deploy,
     };
-    if has_served
-        && !no_deploy
-        && changes.iter().any(takes_release)
-        && session.client.app_get(&app).await?.value.needs_deploy
-    {
-        if has_same_code(session, &app, &spec).await? {
-            match session.client.app_release(&app, &NewRelease::default()).await {
-                Err(error) if is_too_old(&error) => {}
-                queued => {
-                    session.output.message(&declared);
-                    return follow(session, &app, queued?, &wait).await;
-                }
-            }
-        }
+    if has_served && !no_deploy && needs_deploy {
         declared += &format!("; run `onward deploy {app}` to roll it out");
     }
     session.output.done(&done, |_| declared)
@@ -298,49 +266,9 @@ fn has_code(error: &Error, codes: &[&str]) -> bool {
         .is_some_and(|problem| codes.contains(&problem.code.as_str()))
 }
 
-/// Whether the cluster knows no releases of settings yet.
+/// Whether the cluster is too old for a request.
 pub(super) fn is_too_old(error: &Error) -> bool {
     has_code(error, &["route_not_found", "system_feature_level_too_low"])
-}
-
-/// Whether a declaration says of its code what the last release said.
-async fn has_same_code(session: &Session<'_>, app: &str, spec: &Spec) -> Result<bool> {
-    let newest = session
-        .client
-        .release_list(
-            app,
-            Paging {
-                limit: Some(1),
-                cursor: None,
-            },
-        )
-        .await?;
-    let (declared, made) = (
-        json!(spec),
-        json!(newest.value.items.first().map(|release| &release.spec)),
-    );
-    let (declared, made) = (without_repeated_source(declared), without_repeated_source(made));
-    Ok(OF_CODE
-        .iter()
-        .chain(&["image", "archive"])
-        .all(|field| declared[field] == made[field]))
-}
-
-/// The declaration of a release, with all that takes no release as it is declared now.
-pub(super) fn with_settings_of(release: &Spec, declared: &Spec) -> Result<Spec> {
-    let (mut spec, now) = (fields(release), fields(declared));
-    for field in WITHOUT_RELEASE {
-        put(&mut spec, field, now[field].clone());
-    }
-    let mut spec = parsed(spec)?;
-    for (name, now) in &declared.processes {
-        if now.run.is_none() || spec.processes.contains_key(name) {
-            let process = spec.processes.entry(name.clone()).or_default();
-            (process.replicas, process.every_node, process.single) =
-                (now.replicas, now.every_node, now.single);
-        }
-    }
-    Ok(spec)
 }
 
 /// What differs between two declarations, without the values: those of variables may be passwords.

@@ -15,6 +15,12 @@ impl Client {
         self.call(ADDON_ADD.with(&[&app, &addon])?).await
     }
 
+    /// As [`Client::addon_add`]. Once the add-on is ready, the servers roll out the app if it has a release.
+    pub async fn addon_add_and_deploy(&self, app: &str, addon: &str) -> Done {
+        self.call(ADDON_ADD.with(&[&app, &addon])?.query("deploy", "true"))
+            .await
+    }
+
     /// Deletes an add-on with its data and backups. With `abandon`, the add-on's server is not contacted.
     pub async fn addon_remove(&self, app: &str, addon: &str, abandon: bool) -> Done {
         let call = ADDON_REMOVE.with(&[&app, &addon])?.maybe("confirm", Some(app));

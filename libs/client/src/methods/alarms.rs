@@ -20,6 +20,12 @@ impl Client {
         .await
     }
 
+    /// Lists one page of the alarms that match `target`.
+    pub async fn alarm_page(&self, target: &str, page: Paging) -> Answer<Alarms> {
+        self.read(ALARM_LIST.call().query("target", target).page(page))
+            .await
+    }
+
     pub async fn silence_list(&self, page: Paging) -> List<Silence> {
         self.read(SILENCE_LIST.call().page(page)).await
     }

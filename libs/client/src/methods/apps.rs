@@ -6,6 +6,7 @@ use crate::endpoints::{
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::app_figures::{Addresses, AllFigures};
 use crate::wire::latest::apps::{App, Spec};
+use crate::wire::rollouts::Configured;
 
 /// Apps.
 impl Client {
@@ -26,6 +27,19 @@ impl Client {
     {
         let call = APP_SET.with(&[&app])?;
         self.call(call.json(&spec.clone().into()).if_match(expect)).await
+    }
+
+    /// As [`Client::app_set`], and tells what the change requires. With `deploy`, a change that requires only a release is rolled
+    /// out in the same revision.
+    pub async fn app_configure(
+        &self,
+        app: &str,
+        spec: &Spec,
+        expect: Option<u64>,
+        deploy: bool,
+    ) -> Answer<Configured> {
+        let call = APP_SET.with(&[&app])?.query("deploy", deploy.to_string());
+        self.call(call.json(spec).if_match(expect)).await
     }
 
     /// Deletes an app.

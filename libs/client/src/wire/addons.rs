@@ -28,6 +28,9 @@ pub struct Addon {
     /// Why the add-on is `down` or `degraded`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health_reason: Option<String>,
+    /// Whether the add-on will not start without an operator, because it is stopped or lacks its data.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub stuck: bool,
     /// Why the last attempt to create, repair or remove the add-on failed, if it did.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub failure: Option<String>,

@@ -22,6 +22,9 @@ pub enum Severity {
 pub struct Alarm {
     /// Identifies the problem for as long as it lasts.
     pub id: String,
+    /// The kind of problem, as listed in the alarm reference.
+    #[serde(default)]
+    pub kind: String,
     /// The category, such as `apps` or `machines`.
     pub topic: String,
     pub severity: Severity,
@@ -78,6 +81,9 @@ pub struct Alarms {
     pub critical: u64,
     /// The number of silenced alarms.
     pub silenced: u64,
+    /// The cursor for the next page; omitted on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
 }
 
 /// Holds back the notifications of some alarms.

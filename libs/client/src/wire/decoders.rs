@@ -152,6 +152,7 @@ stamped_decoders! {
     reboots::Round,
     reboots::Started,
     rollouts::Build,
+    rollouts::Configured,
     rollouts::Queued,
     rollouts::Release,
     rollouts::Rollout,

@@ -180,6 +180,9 @@ pub struct OfNode {
     pub servers: Servers,
     /// The server's alarms about members, backups, certificates and external name servers.
     pub alarms: Vec<Alarm>,
+    /// The details of each alarm, for other servers. Their format may change.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub details: Vec<String>,
     /// The server's informational notes.
     pub notes: Vec<String>,
 }

@@ -12,6 +12,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use memory::Memory;
 pub(crate) use memory::Question;
+use onward_node::alarms::SiteAlarm;
 use onward_statemachine::dns::zones::Name;
 use recursion::Recursion;
 use std::net::IpAddr;
@@ -181,18 +182,15 @@ impl Resolver {
     }
 
     /// An alarm for each suffix whose servers have all stopped answering.
-    pub(crate) fn alarms(&self) -> Vec<String> {
+    pub(crate) fn alarms(&self) -> Vec<SiteAlarm> {
         let dead = self
             .routes
             .iter()
             .filter(|(_, servers)| servers.iter().all(Upstream::is_dead));
-        let text = |(suffix, _): &(Name, _)| {
-            format!(
-                "none of the DNS forwarders for `{suffix}` is responding; see `onward settings explain \
-                 dns.forward`"
-            )
-        };
-        dead.map(text).collect()
+        dead.map(|(suffix, _)| SiteAlarm::ForwardersDown {
+            suffix: suffix.to_string(),
+        })
+        .collect()
     }
 }
 

@@ -73,7 +73,11 @@ pub(crate) async fn status(call: Call, _: Empty) -> Result<StatusResponse> {
             .members
             .iter()
             .any(|member| member.id == status.node && !member.voter),
-        errors: if sees_alarms { status.alarms } else { Vec::new() },
+        errors: if sees_alarms {
+            status.alarms.iter().map(ToString::to_string).collect()
+        } else {
+            Vec::new()
+        },
     })
 }
 

@@ -26,6 +26,8 @@ pub enum Command {
         requested: Revision,
         report: Report,
     },
+    /// As [`Command::Add`], and roll out the app once the add-on is ready. From feature level 12 on.
+    AddAndDeploy { id: Id },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,20 +50,23 @@ pub enum Report {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Add { .. } => DiskEffect::Grows,
+            Command::Add { .. } | Command::AddAndDeploy { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        DETECTION_FEATURE_LEVEL
+        match self {
+            Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
+            _ => DETECTION_FEATURE_LEVEL,
+        }
     }
 }
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Add { id } | Command::Remove { id, .. } => {
+            Command::Add { id } | Command::AddAndDeploy { id } | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
             Command::Report { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
@@ -102,6 +107,10 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     let event = match command {
         Command::Add { id } => add(view, id)?,
+        Command::AddAndDeploy { id } => {
+            let deploy = Event::DeployRequested { id: id.clone() };
+            return Ok(Accepted::events(vec![add(view, id)?, deploy]));
+        }
         Command::Remove { id, abandon } => remove(view, id, *abandon)?,
         Command::Report {
             id,

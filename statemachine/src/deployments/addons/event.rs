@@ -30,6 +30,10 @@ pub enum Event {
     Removed {
         id: Id,
     },
+    /// The app is to be rolled out once the add-on is ready.
+    DeployRequested {
+        id: Id,
+    },
 }
 
 impl Event {
@@ -40,6 +44,7 @@ impl Event {
             | Event::Ready { id, .. }
             | Event::Failed { id, .. }
             | Event::Removing { id, .. }
+            | Event::DeployRequested { id }
             | Event::Removed { id } => id,
         }
     }
@@ -68,7 +73,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         row.requested = ctx.revision;
         row.requested_at = ctx.now;
     }
+    // Servers of earlier releases write no deletion, and all servers must write the same rows.
+    if matches!(event, Event::Ready { .. } | Event::Removing { .. }) && DEPLOYS.contains(txn, &key)? {
+        DEPLOYS.delete(txn, &key);
+    }
     match event {
+        Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
             row.is_preview = *is_preview;

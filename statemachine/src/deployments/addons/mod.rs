@@ -8,7 +8,7 @@
 //!
 //! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data.
 //!
-//! Owns the `addons` and `addon services` tables. Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services` and `addon deploys` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
@@ -20,7 +20,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, Report, check_add, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub(crate) use query::check_deletable;
-pub use query::{alarms, get, list, of_app, required, served_by, services};
+pub(crate) use query::{check_deletable, deploys_when_ready};
+pub use query::{get, list, of_app, required, served_by, services};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -58,13 +58,7 @@ pub(crate) fn check_deletable(view: &dyn View, app: &Name) -> Result<(), Stop<ap
     }
 }
 
-/// One alarm for each add-on whose last operation failed.
-pub fn alarms(view: &dyn View) -> Result<Vec<(Name, String)>, Fault> {
-    let alarm = |(id, row): (Id, Addon)| {
-        let reason = row.failure?;
-        let brief = reason.lines().next().unwrap_or_default();
-        let text = format!("{id} failed: {brief}; see `onward addon list {}`", id.app);
-        Some((id.app, text))
-    };
-    Ok(list(view)?.into_iter().filter_map(alarm).collect())
+/// Whether the add-on's app is rolled out once the add-on is ready.
+pub(crate) fn deploys_when_ready(view: &dyn View, id: &Id) -> Result<bool, Fault> {
+    DEPLOYS.contains(view, &id.key())
 }

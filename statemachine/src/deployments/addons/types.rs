@@ -90,5 +90,7 @@ impl Service {
 
 pub(super) const ADDONS: Table<(Name, String), Addon> = Table::new(keys::ADDONS, "addons");
 pub(super) const SERVICES: Table<Name, Id> = Table::new(keys::ADDON_SERVICES, "addon services");
+/// The add-ons whose apps are rolled out once they are ready.
+pub(super) const DEPLOYS: Table<(Name, String), ()> = Table::new(keys::ADDON_DEPLOYS, "addon deploys");
 
-pub(crate) const TABLES: Tables = &[&ADDONS, &SERVICES];
+pub(crate) const TABLES: Tables = &[&ADDONS, &SERVICES, &DEPLOYS];

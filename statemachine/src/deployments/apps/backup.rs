@@ -1,6 +1,6 @@
 //! How the data of an app are backed up.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::Refusal;
 use super::container::refuse;

@@ -10,6 +10,9 @@ use std::ops::ControlFlow;
 /// Declarations are valid, and the route index has exactly the declared routes.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("apps", what));
+    if !super::published::is_index_correct(view)? {
+        broken("the index of published ports does not match the apps".to_owned());
+    }
     let mut routes = BTreeMap::new();
     APPS.scan(view, &Range::all(), Order::Ascending, |name, app| {
         if let Err(refusal) = check_spec(&name, &app.spec, FEATURE_LEVEL_MAX) {

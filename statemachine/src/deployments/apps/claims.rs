@@ -1,7 +1,7 @@
 //! The published ports and build variables that an app may not newly declare. What is already stored stays, with an alarm, so
 //! that the app can still be changed in every other way.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::Refusal;
 use super::command::refuse;

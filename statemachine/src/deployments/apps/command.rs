@@ -260,12 +260,9 @@ fn port_taken(view: &dyn View, name: &Name, spec: &Spec) -> Result<Option<(u16, 
     if spec.ports.is_empty() {
         return Ok(None);
     }
-    let others = query::list(view, None, usize::MAX)?.items.into_iter();
-    let mut others = others.filter(|(other, app)| other != name && !app.deleting);
-    Ok(others.find_map(|(owner, app)| {
-        let taken = spec.ports.keys().find(|port| app.spec.ports.contains_key(port));
-        taken.map(|port| (*port, owner))
-    }))
+    let others = super::published::by_others(view, name)?.into_iter();
+    let taken = others.filter(|(port, _)| spec.ports.contains_key(port));
+    Ok(taken.min_by_key(|(port, owner)| (owner.clone(), *port)))
 }
 
 fn decide_run(

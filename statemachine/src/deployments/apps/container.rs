@@ -1,7 +1,8 @@
 //! Apps that run in containers: of an image from a registry, or of one that a Dockerfile in their source makes.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
+use super::fields::fields;
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
 use super::{BUILD_OWNER, DIRECTORY, EnvValue, REBUILT, Refusal, Source, SourceId};
 use crate::core::{check_label, check_length};
@@ -22,23 +23,25 @@ const MEMORY_MIB_MIN: u32 = 6;
 const CPU_MILLI_MIN: u32 = 10;
 const VOLUMES_MAX: usize = 16;
 
-/// The container settings of an app.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Container {
-    /// The file in the source tree that makes its image.
-    pub dockerfile: Option<String>,
-    /// The image that a source tree is built and run on, without a Dockerfile.
-    pub base_image: Option<String>,
-    /// The port that the app listens on in the container; by default the port that the image exposes.
-    pub port: Option<u16>,
-    /// The most memory that it may take, in MiB.
-    pub memory_mib: Option<u32>,
-    /// The CPU limit, in thousandths of a processor.
-    pub cpu_milli: Option<u32>,
-    /// Persistent folders of the container, by name.
-    pub volumes: BTreeMap<String, String>,
-    /// What does not count of the image.
-    pub ignored: BTreeSet<Instruction>,
+fields! {
+    /// The container settings of an app.
+    #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Container {
+        /// The file in the source tree that makes its image.
+        pub dockerfile: Option<String> => Build,
+        /// The image that a source tree is built and run on, without a Dockerfile.
+        pub base_image: Option<String> => Build,
+        /// The port that the app listens on in the container; by default the port that the image exposes.
+        pub port: Option<u16> => Release,
+        /// The most memory that it may take, in MiB.
+        pub memory_mib: Option<u32> => Release,
+        /// The CPU limit, in thousandths of a processor.
+        pub cpu_milli: Option<u32> => Release,
+        /// Persistent folders of the container, by name.
+        pub volumes: BTreeMap<String, String> => Release,
+        /// What does not count of the image.
+        pub ignored: BTreeSet<Instruction> => Release,
+    }
 }
 
 /// Something that an image declares.

@@ -1,6 +1,6 @@
 //! How the code of an app comes to it, and the apps that its declaration makes besides: environments and previews.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::container::refuse;
 use super::{

@@ -71,8 +71,7 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
         modified: ctx.revision,
         modified_at: ctx.now,
     };
-    APPS.put(txn, name, &app);
-    Ok(())
+    super::published::put_app(txn, name, &app)
 }
 
 fn release_routes(txn: &mut Txn<'_>, name: &Name) -> Result<(), Fault> {
@@ -88,6 +87,5 @@ fn change(txn: &mut Txn<'_>, ctx: &Context, name: &Name, with: impl FnOnce(&mut 
     app.generation = app.generation.next();
     app.modified = ctx.revision;
     app.modified_at = ctx.now;
-    APPS.put(txn, name, &app);
-    Ok(())
+    super::published::put_app(txn, name, &app)
 }

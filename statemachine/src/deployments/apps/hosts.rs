@@ -4,7 +4,7 @@
 //! the API, or if it is outside `ingress.route_domains`. A new route on such a host requires an extra permission, and the host is
 //! then recorded in [`Spec::approved_hosts`]. A stored route without that approval keeps serving, and raises an alarm.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::Refusal;
 use super::command::refuse;
@@ -15,8 +15,7 @@ use crate::core::{Fault, Stop, View};
 use crate::deployments::instances;
 use crate::settings;
 use serde::de::DeserializeOwned;
-use std::cell::OnceCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 /// The default of `dns.zone`, which the log does not store.
 const ZONE_DEFAULT: &str = "onward.internal";
@@ -95,9 +94,6 @@ impl Restriction {
     }
 }
 
-/// The paths of each host, with their apps.
-type Paths = BTreeMap<String, Vec<(String, Name)>>;
-
 /// The host names of a site.
 pub(super) struct Hosts<'a> {
     view: &'a dyn View,
@@ -105,8 +101,7 @@ pub(super) struct Hosts<'a> {
     app_domains: Vec<String>,
     route_domains: Vec<String>,
     api_names: Vec<String>,
-    /// The routes of releases that serve, which need not be declared any more. Read on first use.
-    served: OnceCell<Paths>,
+    served: instances::served::ServedRoutes,
 }
 
 fn setting<T: DeserializeOwned>(view: &dyn View, name: &str) -> Result<Vec<T>, Fault> {
@@ -160,25 +155,8 @@ impl<'a> Hosts<'a> {
             app_domains: normalized(&app_domains),
             route_domains: list("ingress.route_domains")?,
             api_names: list("acme.api_names")?,
-            served: OnceCell::new(),
+            served: instances::served::ServedRoutes::default(),
         })
-    }
-
-    fn served(&self) -> Result<&Paths, Fault> {
-        if let Some(served) = self.served.get() {
-            return Ok(served);
-        }
-        let mut served = Paths::new();
-        for (app, serving) in instances::serving_page(self.view, None, usize::MAX)?.items {
-            let routes = BTreeSet::from_iter(serving.active.iter().flat_map(|active| &active.routes));
-            for Route { host, path } in routes {
-                served
-                    .entry(host.clone())
-                    .or_default()
-                    .push((path.clone(), app.clone()));
-            }
-        }
-        Ok(self.served.get_or_init(|| served))
     }
 
     fn existing(&self, app: &Name) -> Result<Option<App>, Fault> {
@@ -188,7 +166,7 @@ impl<'a> Hosts<'a> {
     /// The app with the shortest path on a host; of several, the oldest.
     fn owner(&self, host: &str) -> Result<Option<(Name, App)>, Fault> {
         let mut paths = query::paths_of(self.view, host)?;
-        paths.extend(self.served()?.get(host).into_iter().flatten().cloned());
+        paths.extend(self.served.paths_of(self.view, host)?);
         let mut apps = Vec::new();
         for (path, name) in paths {
             apps.extend(self.existing(&name)?.map(|row| (path.len(), name, row)));
@@ -197,6 +175,15 @@ impl<'a> Hosts<'a> {
             .into_iter()
             .min_by_key(|(length, _, row)| (*length, row.created));
         Ok(first.map(|(_, name, row)| (name, row)))
+    }
+
+    /// For a host below `ingress.domain`: the app whose address it is or is below, and all labels in front of that domain.
+    pub(super) fn app_above<'h>(&self, host: &'h str) -> Option<(Name, &'h str)> {
+        let labels = self.app_domains.iter().find_map(|domain| below(host, domain))?;
+        Some((
+            Name(labels.rsplit('.').next().unwrap_or(labels).to_owned()),
+            labels,
+        ))
     }
 
     /// Every reason why `host` is not free for this app.
@@ -214,9 +201,9 @@ impl<'a> Hosts<'a> {
             .as_ref()
             .is_some_and(|it| it.branch.is_some());
         let mut found = Vec::new();
-        let labels = self.app_domains.iter().find_map(|domain| below(host, domain));
-        if let Some(labels) = labels {
-            let app = Name(labels.rsplit('.').next().unwrap_or(labels).to_owned());
+        let above = self.app_above(host);
+        let labels = above.as_ref().map(|(_, labels)| *labels);
+        if let Some((app, labels)) = above {
             match self.existing(&app)? {
                 _ if app == *name || app == *own_family => {}
                 Some(row) if family(&app, &row.spec) == own_family => {}

@@ -10,7 +10,6 @@
 //!
 //! Limits: [`ENV_ENTRIES_MAX`], [`ENV_BYTES_MAX`], [`ROUTES_MAX`], [`COMMAND_BYTES_MAX`], [`URL_BYTES_MAX`].
 
-mod alarms;
 mod archive;
 mod auth;
 mod backup;
@@ -22,12 +21,15 @@ mod delivery;
 mod detection;
 mod event;
 mod family;
+mod fields;
 mod hosts;
 mod lineage;
 mod processes;
+pub(crate) mod published;
 mod query;
 mod refusal;
 mod route_options;
+mod rules;
 mod scaling;
 mod site;
 mod source;
@@ -36,7 +38,6 @@ mod tests;
 mod types;
 mod validate;
 
-pub use alarms::alarms;
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, is_attribute};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
@@ -51,12 +52,14 @@ pub use detection::{DIRECTORY, Detection};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use family::rederived;
+pub use fields::Effect;
 pub(crate) use hosts::{foreign_owner, hosts_outside};
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};
 pub use query::{children, get, list, route_owner, routes};
 pub use refusal::Refusal;
 pub use route_options::{HttpsOptions, RouteOptions};
+pub use rules::{BrokenRule, Rules};
 
 pub use scaling::{GPUS_MAX, Reserve, Resource, SCALING_FEATURE_LEVEL, Scale};
 pub use site::Site;

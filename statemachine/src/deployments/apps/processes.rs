@@ -1,9 +1,10 @@
 //! The processes of an app: `web`, which listens and has the routes, and workers, which are well while they run. All run
 //! the same release.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::container::{check_limits, refuse};
+use super::fields::fields;
 use super::scaling::{SCALING_FEATURE_LEVEL, replicas_max};
 use super::validate::check_command;
 use super::{Refusal, Spec};
@@ -42,17 +43,19 @@ impl fmt::Display for ProcessName {
     }
 }
 
-/// How a process runs. What a worker leaves out is as the app has it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Process {
-    /// Shell text; where it is empty, that of the Procfile, or the command of the image.
-    pub run: String,
-    pub replicas: u32,
-    /// Whether each node that the app may run on has one copy, whatever `replicas` says.
-    pub every_node: bool,
-    pub single: Option<bool>,
-    pub memory_mib: Option<u32>,
-    pub cpu_milli: Option<u32>,
+fields! {
+    /// How a process runs. What a worker leaves out is as the app has it.
+    #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Process {
+        /// Shell text; where it is empty, that of the Procfile, or the command of the image.
+        pub run: String => Release,
+        pub replicas: u32 => Live,
+        /// Whether each node that the app may run on has one copy, whatever `replicas` says.
+        pub every_node: bool => Live,
+        pub single: Option<bool> => Live,
+        pub memory_mib: Option<u32> => Release,
+        pub cpu_milli: Option<u32> => Release,
+    }
 }
 
 impl Default for Process {
@@ -155,7 +158,7 @@ impl Spec {
     }
 
     /// Whether a worker is declared without a command, and the Procfile has no line for it either.
-    fn is_orphan(&self, name: &ProcessName, worker: &Process) -> bool {
+    pub(super) fn is_orphan(&self, name: &ProcessName, worker: &Process) -> bool {
         let procfile = &self.lineage.findings.procfile;
         worker.run.is_empty() && !procfile.is_empty() && !procfile.contains_key(name)
     }
@@ -170,58 +173,6 @@ impl Spec {
         self.workers.retain(|name, _| !orphans.contains(name));
         self.reserve.retain(|name, _| !orphans.contains(name));
         orphans
-    }
-
-    /// That of a release, with all that takes no deploy as it is declared now.
-    pub fn as_declared(&self, declared: &Spec) -> Spec {
-        let mut spec = Spec {
-            replicas: declared.replicas,
-            every_node: declared.every_node,
-            scale: declared.scale,
-            rollout_batch: declared.rollout_batch,
-            placement: declared.placement.clone(),
-            ports: declared.ports.clone(),
-            publish_at: declared.publish_at,
-            single: declared.single,
-            paused: declared.paused,
-            backup: declared.backup.clone(),
-            hung_after_s: declared.hung_after_s,
-            log_requests: declared.log_requests,
-            route_options: declared.route_options.clone(),
-            auth: declared.auth.clone(),
-            delivery: declared.delivery.clone(),
-            approved_hosts: declared.approved_hosts.clone(),
-            repository_manifest: declared.repository_manifest.clone(),
-            ..self.clone()
-        };
-        for name in self.process_names().into_iter().filter(|name| !name.is_web()) {
-            let unnamed = self
-                .lineage
-                .findings
-                .procfile
-                .get(&name)
-                .map(|_| Process::default());
-            if let Some(now) = declared.workers.get(&name).or(unnamed.as_ref()) {
-                let worker = spec.workers.entry(name).or_default();
-                (worker.replicas, worker.every_node, worker.single) =
-                    (now.replicas, now.every_node, now.single);
-            }
-        }
-        spec
-    }
-
-    /// Whether a release differs from a declaration in nothing that takes a deploy.
-    pub fn runs_as(&self, declared: &Spec) -> bool {
-        let plain = |mut spec: Spec| {
-            let says_nothing = |name: &ProcessName, worker: &Process| {
-                self.lineage.findings.procfile.contains_key(name) && *worker == Process::default()
-            };
-            spec.workers
-                .retain(|name, worker| !says_nothing(name, worker) && !self.is_orphan(name, worker));
-            spec.lineage = super::Lineage::default();
-            spec
-        };
-        plain(self.as_declared(declared).without_detection()) == plain(declared.clone())
     }
 }
 

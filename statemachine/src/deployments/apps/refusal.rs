@@ -186,7 +186,7 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The message as stored inside other refusals. These texts are frozen: see `core::wording`.
+    /// The message as stored inside other refusals. These texts are frozen: see `compat::wording`.
     pub(crate) fn stored_text(&self) -> String {
         match self {
             Self::Name(error) => error.stored_text(),

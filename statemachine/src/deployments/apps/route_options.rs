@@ -1,6 +1,6 @@
 //! How the ingress treats the requests of an app, by host and path.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::container::refuse;
 use super::validate::check_route;

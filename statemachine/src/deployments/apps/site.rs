@@ -1,19 +1,22 @@
 //! Static sites: the ingress serves the built files, and nothing of the app runs.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
+use super::fields::fields;
 use super::types::{Protocol, Spec};
 use super::{PATH_BYTES_MAX, Refusal};
 use crate::core::check_length;
 use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
 
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Site {
-    /// The folder within the built tree, or within the image that a Dockerfile makes.
-    pub folder: String,
-    /// Whether paths without a file serve the index, as a single-page app needs.
-    pub spa: bool,
+fields! {
+    #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+    pub struct Site {
+        /// The folder within the built tree, or within the image that a Dockerfile makes.
+        pub folder: String => Build,
+        /// Whether paths without a file serve the index, as a single-page app needs.
+        pub spa: bool => Release,
+    }
 }
 
 impl Site {

@@ -75,11 +75,16 @@ impl Site {
         self.accept(&format!("token:{token}"), AnyCommand::Apps(command));
     }
 
-    fn assert_alarms(&self, expected: &[&str]) {
-        let alarms = alarms(&self.store).unwrap();
-        assert_eq!(alarms.len(), expected.len(), "{alarms:#?}");
-        for (alarm, expected) in alarms.iter().zip(expected) {
-            assert!(alarm.contains(expected), "{alarm}");
+    fn assert_broken(&self, expected: &[&str]) {
+        let rules = Rules::read(&self.store).unwrap();
+        let all = list(&self.store, None, usize::MAX).unwrap().items;
+        let broken = Vec::from_iter(
+            all.iter()
+                .flat_map(|(app, row)| rules.broken_by(app, &row.spec).unwrap()),
+        );
+        assert_eq!(broken.len(), expected.len(), "{broken:#?}");
+        for (rule, expected) in broken.iter().zip(expected) {
+            assert!(format!("{rule:?}").contains(expected), "{rule:?}");
         }
     }
 }
@@ -105,18 +110,18 @@ fn a_stored_declaration_that_breaks_a_rule_stays_with_an_alarm() {
     });
     site.raise(ISOLATION_FEATURE_LEVEL);
     site.set("blue", "blue", |spec| spec.replicas = 2);
-    let address = "overrides the address of app `red`";
-    site.assert_alarms(&[address, "belongs to app `red`", "port 61008", "BUILDKIT_SYNTAX"]);
+    let address = "AddressOverridden";
+    site.assert_broken(&[address, "belongs to app `red`", "port: 61008", "BUILDKIT_SYNTAX"]);
 
     // An administrator can approve the shared host, and nothing else.
     site.set("root", "blue", |_| {});
-    site.assert_alarms(&[address, "port 61008", "BUILDKIT_SYNTAX"]);
+    site.assert_broken(&[address, "port: 61008", "BUILDKIT_SYNTAX"]);
     site.set("blue", "blue", |spec| {
         spec.routes.remove(0);
         spec.ports.clear();
         spec.build_env.clear();
     });
-    site.assert_alarms(&[]);
+    site.assert_broken(&[]);
 }
 
 #[test]
@@ -135,7 +140,7 @@ fn an_existing_preview_of_a_pushed_app_deploys_without_the_variables_of_producti
     let branch = "fix".to_owned();
     site.accept("test", AnyCommand::Apps(Command::Preview { name, branch }));
     site.raise(ISOLATION_FEATURE_LEVEL);
-    site.assert_alarms(&["preview `blue-fix` still has the environment variables"]);
+    site.assert_broken(&["NotIsolated"]);
 
     let deploy = instances::Command::Deploy {
         app: preview.clone(),
@@ -149,5 +154,5 @@ fn an_existing_preview_of_a_pushed_app_deploys_without_the_variables_of_producti
     assert!(spec.env.is_empty() && spec.web_only);
 
     site.set("blue", "blue", |_| {});
-    site.assert_alarms(&[]);
+    site.assert_broken(&[]);
 }

@@ -1,4 +1,5 @@
 use super::container::Container;
+use super::fields::fields;
 use super::site::Site;
 use super::source::Source;
 use super::{Backup, Delivery, Lineage, Process, ProcessName, RouteOptions};
@@ -73,90 +74,92 @@ pub struct App {
     pub modified_at: Millis,
 }
 
-/// The declaration of an app, of which each release keeps a copy.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "app_spec::Spec", into = "app_spec::Spec")]
-pub struct Spec {
-    pub source: Source,
-    /// Shell text that builds it in its source tree; without one the tree is run as it is.
-    pub build: Option<String>,
-    /// The environment of the build, and of nothing else: a change here means a new build.
-    pub build_env: Env,
-    /// Shell text that runs it in the built tree. An image runs its own command where this is empty.
-    pub run: String,
-    /// The protocol that the app speaks on its assigned port.
-    pub protocol: Protocol,
-    /// The environment of the running app; a change here needs no new build.
-    pub env: Env,
-    /// The routes that the ingress sends to the app; sorted, without duplicates.
-    pub routes: Vec<Route>,
-    /// When an instance counts as healthy.
-    pub health: Health,
-    /// How long an instance that was asked to stop may take, in ms.
-    pub stop_grace_ms: u64,
-    /// How long requests under way may take after the route was switched, in ms.
-    pub drain_ms: u64,
-    /// The container settings, if the app runs in a container.
-    pub container: Container,
-    /// How many copies of it run, over the nodes. A change needs no deploy.
-    pub replicas: u32,
-    /// Shell text that runs once before the first instance of a new release.
-    pub before: Option<String>,
-    /// The app's jobs, by name.
-    pub jobs: BTreeMap<String, Job>,
-    /// On which nodes it runs. A change needs no deploy.
-    pub placement: Placement,
-    /// The ports that every node listens on for it, and where each leads: to a port of its container, or to the one that it
-    /// serves on. A change needs no deploy.
-    pub ports: BTreeMap<u16, Option<u16>>,
-    /// The static site, if the app is only files and nothing of it runs.
-    pub site: Option<Site>,
-    /// Whether two instances never run at once, also if that means that none does for a while; see [`Spec::is_single`].
-    pub single: Option<bool>,
-    /// Whether deploys wait once the first copy has switched. A change needs no deploy.
-    pub paused: bool,
-    /// Its processes besides `web`, which the fields above describe.
-    pub workers: BTreeMap<ProcessName, Process>,
-    /// Whether each node that it may run on has one copy of `web`. A change needs no deploy, nor does one of the next four.
-    pub every_node: bool,
-    /// The network in which each node listens on `ports`; at the address of its ingress without one.
-    pub publish_at: Option<IpNet>,
-    /// How long a copy may hang until it is replaced, in s; 0 for ever.
-    pub hung_after_s: u32,
-    /// Whether the ingress keeps a log of its requests.
-    pub log_requests: bool,
-    pub backup: Backup,
-    /// By host, or by an empty one for all, and path. A change needs no deploy.
-    pub route_options: BTreeMap<Route, RouteOptions>,
-    pub lineage: Lineage,
-    pub delivery: Box<Delivery>,
-    /// The apps whose `NAME_HOST` and `NAME_PORT` variables it gets; `None` for all apps.
-    pub uses: Option<BTreeSet<Name>>,
-    /// Whether only `web` runs, without workers or a release command. Set for isolated previews; users cannot declare it.
-    pub web_only: bool,
-    /// The hosts that require an extra permission, and were declared by somebody who had it. Users cannot declare it.
-    pub approved_hosts: BTreeSet<String>,
-    /// Whether each deploy fills in undeclared fields from the source, and each push reads `onward.yaml`.
-    pub detect: bool,
-    /// The subdirectory of the source that is the app.
-    pub directory: Option<String>,
-    /// The packages to install in a detected image.
-    pub system_packages: BTreeSet<String>,
-    /// The add-ons that a deploy requires.
-    pub needs: BTreeSet<String>,
-    /// The `spec` of the `onward.yaml` that a push applied last, as JSON. Users cannot declare it, and a declaration without
-    /// it keeps the stored one.
-    pub repository_manifest: Option<String>,
-    /// Who must sign in, by host (empty for all hosts) and path. A change needs no deploy.
-    pub auth: BTreeMap<Route, super::Auth>,
-    /// The secret with the login or the SSH key for the app's repository.
-    pub login_secret: Option<String>,
-    /// Autoscaling, which overrides `replicas`. A change needs no deploy.
-    pub scale: Option<super::Scale>,
-    /// How many serving replicas a rollout replaces at a time. A change needs no deploy.
-    pub rollout_batch: u32,
-    /// What each replica holds on its node, by process.
-    pub reserve: BTreeMap<ProcessName, super::Reserve>,
+fields! {
+    /// The declaration of an app, of which each release keeps a copy.
+    #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+    #[serde(from = "app_spec::Spec", into = "app_spec::Spec")]
+    pub struct Spec {
+        pub source: Source => Build,
+        /// Shell text that builds it in its source tree; without one the tree is run as it is.
+        pub build: Option<String> => Build,
+        /// The environment of the build, and of nothing else.
+        pub build_env: Env => Build,
+        /// Shell text that runs it in the built tree. An image runs its own command where this is empty.
+        pub run: String => Release,
+        /// The protocol that the app speaks on its assigned port.
+        pub protocol: Protocol => Release,
+        /// The environment of the running app.
+        pub env: Env => Release,
+        /// The routes that the ingress sends to the app; sorted, without duplicates.
+        pub routes: Vec<Route> => Release,
+        /// When an instance counts as healthy.
+        pub health: Health => Release,
+        /// How long an instance that was asked to stop may take, in ms.
+        pub stop_grace_ms: u64 => Release,
+        /// How long requests under way may take after the route was switched, in ms.
+        pub drain_ms: u64 => Release,
+        /// The container settings, if the app runs in a container.
+        pub container: Container => Nested,
+        /// How many copies of it run, over the nodes.
+        pub replicas: u32 => Live,
+        /// Shell text that runs once before the first instance of a new release.
+        pub before: Option<String> => Release,
+        /// The app's jobs, by name.
+        pub jobs: BTreeMap<String, Job> => Release,
+        /// On which nodes it runs.
+        pub placement: Placement => Live,
+        /// The ports that every node listens on for it, and where each leads: to a port of its container, or to the one that it
+        /// serves on.
+        pub ports: BTreeMap<u16, Option<u16>> => Live,
+        /// The static site, if the app is only files and nothing of it runs.
+        pub site: Option<Site> => Nested,
+        /// Whether two instances never run at once, also if that means that none does for a while; see [`Spec::is_single`].
+        pub single: Option<bool> => Live,
+        /// Whether deploys wait once the first copy has switched.
+        pub paused: bool => Live,
+        /// Its processes besides `web`, which the fields above describe. Adding or removing one takes a release.
+        pub workers: BTreeMap<ProcessName, Process> => Release,
+        /// Whether each node that it may run on has one copy of `web`.
+        pub every_node: bool => Live,
+        /// The network in which each node listens on `ports`; at the address of its ingress without one.
+        pub publish_at: Option<IpNet> => Live,
+        /// How long a copy may hang until it is replaced, in s; 0 for ever.
+        pub hung_after_s: u32 => Live,
+        /// Whether the ingress keeps a log of its requests.
+        pub log_requests: bool => Live,
+        pub backup: Backup => Live,
+        /// By host, or by an empty one for all, and path.
+        pub route_options: BTreeMap<Route, RouteOptions> => Live,
+        pub lineage: Lineage => Release,
+        pub delivery: Box<Delivery> => Live,
+        /// The apps whose `NAME_HOST` and `NAME_PORT` variables it gets; `None` for all apps.
+        pub uses: Option<BTreeSet<Name>> => Release,
+        /// Whether only `web` runs, without workers or a release command. Set for isolated previews; users cannot declare it.
+        pub web_only: bool => Release,
+        /// The hosts that require an extra permission, and were declared by somebody who had it. Users cannot declare it.
+        pub approved_hosts: BTreeSet<String> => Live,
+        /// Whether each deploy fills in undeclared fields from the source, and each push reads `onward.yaml`.
+        pub detect: bool => Build,
+        /// The subdirectory of the source that is the app.
+        pub directory: Option<String> => Build,
+        /// The packages to install in a detected image.
+        pub system_packages: BTreeSet<String> => Build,
+        /// The add-ons that a deploy requires.
+        pub needs: BTreeSet<String> => Release,
+        /// The `spec` of the `onward.yaml` that a push applied last, as JSON. Users cannot declare it, and a declaration without
+        /// it keeps the stored one.
+        pub repository_manifest: Option<String> => Live,
+        /// Who must sign in, by host (empty for all hosts) and path.
+        pub auth: BTreeMap<Route, super::Auth> => Live,
+        /// The secret with the login or the SSH key for the app's repository.
+        pub login_secret: Option<String> => Release,
+        /// Autoscaling, which overrides `replicas`.
+        pub scale: Option<super::Scale> => Live,
+        /// How many serving replicas a rollout replaces at a time.
+        pub rollout_batch: u32 => Live,
+        /// What each replica holds on its node, by process.
+        pub reserve: BTreeMap<ProcessName, super::Reserve> => Release,
+    }
 }
 
 impl Spec {
@@ -363,4 +366,9 @@ pub(super) const APPS: Table<Name, App> = Table::new(keys::APPS, "apps");
 /// App by (host, path prefix).
 pub(super) const ROUTES: Table<(String, String), Name> = Table::new(keys::ROUTES, "routes");
 /// With the one row that all areas of this domain write.
-pub(crate) const TABLES: Tables = &[&APPS, &ROUTES, &crate::deployments::CHANGED];
+pub(crate) const TABLES: Tables = &[
+    &APPS,
+    &ROUTES,
+    &super::published::PUBLISHED,
+    &crate::deployments::CHANGED,
+];

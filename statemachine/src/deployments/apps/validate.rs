@@ -1,6 +1,6 @@
 //! The shape of a declaration: every rule that looks at nothing but the declaration itself.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::types::*;
 use super::{Refusal, Source, backup, container, processes, scaling, site};

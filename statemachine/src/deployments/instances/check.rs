@@ -11,6 +11,9 @@ use std::ops::ControlFlow;
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut names = BTreeSet::new();
     let mut broken = Vec::new();
+    if !super::served::is_index_correct(view)? {
+        broken.push("the index of served routes does not match the active replicas".to_owned());
+    }
     SERVING.scan(view, &Range::all(), Order::Ascending, |app, serving| {
         let mut of_app = Vec::new();
         if apps::get(view, &app)?.is_none() {

@@ -3,8 +3,8 @@
 use super::types::*;
 use super::wanted::{running_as, wanted};
 use super::{routing, scaling};
-use crate::core::{Fault, NodeId, Order, Range, View};
-use crate::deployments::apps::{self, App, Name, ProcessName, Spec};
+use crate::core::{Fault, Millis, NodeId, Order, Range, View};
+use crate::deployments::apps::{self, App, Effect, Name, ProcessName, Spec};
 use crate::deployments::{agents, data, releases};
 use crate::log::system;
 use std::collections::BTreeSet;
@@ -184,16 +184,18 @@ pub(super) fn is_waking(view: &dyn View, name: &Name, app: &App, serving: &Servi
 /// An app that should run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
-    pub app: Name,
     /// Whether an instance serves, or a request would wake the app.
     pub serves: bool,
-
     /// The number of active replicas.
     pub replicas: usize,
     /// How many steps and instances of it failed since it was declared.
     pub failures: u64,
     /// The app's problem, if any.
     pub trouble: Option<Trouble>,
+    /// Whether there is a release to roll back to.
+    pub has_earlier_release: bool,
+    /// The log time at which this may change without any event.
+    pub expires: Option<Millis>,
 }
 
 /// Whether the first process of an app has a copy.
@@ -214,34 +216,55 @@ fn serves(view: &dyn View, name: &Name, serving: &Serving) -> Result<bool, Fault
     Ok(!running_as(view, name, serving.release)?.process_names()[0].is_web())
 }
 
-/// The condition of every app that should run and was deployed, in order of name.
-pub fn conditions(view: &dyn View) -> Result<Vec<Condition>, Fault> {
-    let mut found = Vec::new();
-    let mut after = None;
-    loop {
-        let page = apps::list(view, after.as_ref(), 500)?;
-        for (name, app) in page.items {
-            let Some(serving) = SERVING.get(view, &name)? else {
-                continue;
-            };
-            if !app.running || app.deleting {
-                continue;
-            }
-            let availability = routing::availability(view, &name, &app, &serving)?;
-            found.push(Condition {
-                serves: availability.is_dormant() || serves(view, &name, &serving)?,
+/// The condition of an app, if it should run and was deployed.
+pub fn condition(view: &dyn View, name: &Name, app: &App) -> Result<Option<Condition>, Fault> {
+    let Some(serving) = SERVING.get(view, name)?.filter(|_| app.running && !app.deleting) else {
+        return Ok(None);
+    };
+    let availability = routing::availability(view, name, app, &serving)?;
+    Ok(Some(Condition {
+        serves: availability.is_dormant() || serves(view, name, &serving)?,
+        replicas: serving.active.len(),
+        failures: serving.last_failure,
+        trouble: trouble(view, name, app, &serving)?,
+        has_earlier_release: serving.good.iter().any(|good| Some(*good) < serving.release),
+        expires: next_deadline(view, name, &serving)?,
+    }))
+}
 
-                replicas: serving.active.len(),
-                failures: serving.last_failure,
-                trouble: trouble(view, &name, &app, &serving)?,
-                app: name,
-            });
-        }
-        match page.next {
-            Some(next) => after = Some(next),
-            None => return Ok(found),
-        }
+/// The next of the times at which [`trouble`] stops counting a recent failure, exit or start.
+fn next_deadline(view: &dyn View, name: &Name, serving: &Serving) -> Result<Option<Millis>, Fault> {
+    let mut deadlines = Vec::new();
+    let failure = FAILURES.get(view, &(name.clone(), serving.last_failure))?;
+    deadlines.extend(failure.map(|failure| failure.at.plus(CRASH_WINDOW_MS)));
+    if let Some(&(release, ordinal)) = serving.ended.last() {
+        let ended = INSTANCES.get(view, &(name.clone(), release, ordinal))?;
+        deadlines.extend(
+            ended
+                .and_then(|row| row.ended_at)
+                .map(|at| at.plus(WORKER_RESTART_MS)),
+        );
     }
+    if let Some(active) = serving.active.last().filter(|_| serving.crashes >= CRASHES_MIN) {
+        let started = INSTANCES.get(view, &(name.clone(), active.release, active.ordinal))?;
+        deadlines.extend(
+            started
+                .and_then(|row| row.active_from)
+                .map(|at| at.plus(CRASH_WINDOW_MS)),
+        );
+    }
+    let now = system::clock(view)?.now;
+    Ok(deadlines.into_iter().filter(|at| now < *at).min())
+}
+
+/// What it takes for a new declaration of an app to take effect.
+pub fn effect_of(view: &dyn View, name: &Name, spec: &Spec) -> Result<Effect, Fault> {
+    let is_live = apps::get(view, name)?.is_some_and(|app| app.spec.runs_as(spec));
+    if is_live || !needs_deploy(view, name, spec)? {
+        return Ok(Effect::Live);
+    }
+    let is_built = releases::newest(view, name)?.is_some_and(|(_, release)| release.spec.is_built_as(spec));
+    Ok(if is_built { Effect::Release } else { Effect::Build })
 }
 
 /// Whether an app needs a deploy to run as `spec` says: neither its release nor the deploy under way has that

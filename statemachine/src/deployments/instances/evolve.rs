@@ -515,7 +515,7 @@ impl Writer<'_, '_> {
         for (key, _) in FAILURES.list(self.txn, &range, usize::MAX)? {
             FAILURES.delete(self.txn, &key);
         }
-        self.delete_serving();
+        self.delete_serving()?;
         self.delete_existing(&HOOK_RUNS, app)?;
         self.delete_existing(&DELEGATIONS, app)?;
         self.delete_existing(&SCALING, app)?;

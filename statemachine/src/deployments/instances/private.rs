@@ -37,9 +37,10 @@ fn published_by_others(view: &dyn View, app: &Name) -> Result<BTreeSet<u16>, Fau
     if !apps::enforces_isolation(view)? {
         return Ok(BTreeSet::new());
     }
-    let all = apps::list(view, None, usize::MAX)?.items.into_iter();
-    let others = all.filter(|(other, row)| other != app && !row.deleting);
-    Ok(others.flat_map(|(_, row)| row.spec.ports.into_keys()).collect())
+    Ok(apps::published::by_others(view, app)?
+        .into_iter()
+        .map(|(port, _)| port)
+        .collect())
 }
 
 /// Gives an app its port, unless it has one.

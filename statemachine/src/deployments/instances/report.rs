@@ -1,6 +1,6 @@
 //! Reports of appliers: deciding the next step of a rollout.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::command::{Fence, Progress, Refusal, refuse};
 use super::placement::place;

@@ -1,6 +1,6 @@
 //! Requests of users: deciding which rollout to queue.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::code::{self, Chosen, Code};
 use super::command::{Refusal, refuse};
@@ -107,23 +107,12 @@ pub(super) fn rollback(
 ) -> Decision<Event, Refusal, Reply> {
     let app = running(view, name)?;
     let serving = query::serving(view, name)?.unwrap_or_default();
-    if let (None, Some(number)) = (release, serving.release)
-        && system::gate(view)?.feature_level >= FEATURE_LEVEL
-        && deploy_does_not_serve(view, name)?
-    {
-        return keep(view, name, &app, &serving, number);
-    }
-    let present = serving
-        .release
-        .map(|number| releases::get(view, name, number))
-        .transpose()?;
-    let replaced = present
-        .flatten()
-        .and_then(|present| present.spec.lineage.replaces);
-    let earlier = || replaced.or(serving.good.range(..serving.release?).next_back().copied());
-    let Some(number) = release.or_else(earlier) else {
+    let Some(number) = rollback_target(view, name, &serving, release)? else {
         return refuse(Refusal::NoEarlierRelease { app: name.clone() });
     };
+    if release.is_none() && serving.release == Some(number) {
+        return keep(view, name, &app, &serving, number);
+    }
     let release = existing_release(view, name, number)?;
     for route in &release.spec.routes {
         let mut owner = apps::route_owner(view, route)?.filter(|owner| owner != name);
@@ -149,18 +138,67 @@ pub(super) fn rollback(
     )
 }
 
-/// Whether the last deploy or rollback that was asked for is a deploy that failed, or has not switched yet.
-fn deploy_does_not_serve(view: &dyn View, name: &Name) -> Result<bool, Fault> {
-    let mut found = false;
+/// The release that a rollback returns to. After a deploy that does not serve, that is the one which still does.
+fn rollback_target(
+    view: &dyn View,
+    name: &Name,
+    serving: &Serving,
+    named: Option<releases::Number>,
+) -> Result<Option<releases::Number>, Fault> {
+    let (None, Some(present)) = (named, serving.release) else {
+        return Ok(named);
+    };
+    let does_not_serve = |row: Rollout| {
+        let is_undecided = !row.step.is_end() && row.step != Step::Draining;
+        matches!(row.kind, Kind::Deploy { .. }) && (is_undecided || row.step == Step::Failed)
+    };
+    if system::gate(view)?.feature_level >= FEATURE_LEVEL
+        && last_change(view, name)?.is_some_and(does_not_serve)
+    {
+        return Ok(Some(present));
+    }
+    let replaced = releases::get(view, name, present)?.and_then(|present| present.spec.lineage.replaces);
+    Ok(replaced.or(serving.good.range(..present).next_back().copied()))
+}
+
+/// The last deploy or rollback that was requested.
+fn last_change(view: &dyn View, name: &Name) -> Result<Option<Rollout>, Fault> {
+    let mut found = None;
     ROLLOUTS.scan(view, &Range::within(name), Order::Descending, |_, row| {
         if row.kind.runs_again() {
             return Ok(ControlFlow::Continue(()));
         }
-        let undecided = !row.step.is_end() && row.step != Step::Draining;
-        found = matches!(row.kind, Kind::Deploy { .. }) && (undecided || row.step == Step::Failed);
+        found = Some(row);
         Ok(ControlFlow::Break(()))
     })?;
     Ok(found)
+}
+
+/// The declaration that a rollback restores if it undoes a change of the configuration alone, so that the next deploy does not
+/// bring that change back. Changes that were saved since, and are not deployed yet, are never discarded.
+pub(crate) fn restored_configuration(
+    view: &dyn View,
+    name: &Name,
+    release: Option<releases::Number>,
+) -> Result<Option<Spec>, Fault> {
+    let serving = query::serving(view, name)?.unwrap_or_default();
+    let spec_of = |number: Option<_>| number.map_or(Ok(None), |number| releases::get(view, name, number));
+    let (Some(App { spec: declared, .. }), Some(undone), Some(target)) = (
+        apps::get(view, name)?,
+        last_change(view, name)?,
+        spec_of(rollback_target(view, name, &serving, release)?)?,
+    ) else {
+        return Ok(None);
+    };
+    let undone_spec = match (spec_of(undone.release)?, undone.kind) {
+        (Some(release), _) => Some(release.spec),
+        (None, Kind::Deploy { spec, .. }) => spec.map(|spec| *spec),
+        (None, _) => None,
+    };
+    let is_restored = undone.commit.as_ref() == Some(&target.commit)
+        && undone_spec.is_some_and(|spec| spec.runs_as(&declared))
+        && !target.spec.runs_as(&declared);
+    Ok(is_restored.then(|| target.spec.to_declaration(&declared)))
 }
 
 /// A rollback to the release that served last: done at once where it still serves.

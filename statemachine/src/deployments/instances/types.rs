@@ -27,7 +27,7 @@ pub const GOOD_KEPT_MAX: usize = 50;
 /// An instance that served this long, in ms of log time, is no longer counted as crashing when it ends.
 pub const CRASH_WINDOW_MS: u64 = 10 * 60 * 1000;
 /// How the reason of a failure begins that says why a copy is replaced while it still runs.
-/// This text is frozen: see `core::wording`.
+/// This text is frozen: see `compat::wording`.
 pub const UNWELL: &str = "a copy is replaced: ";
 /// The longest delay between two attempts, in ms.
 pub const BACKOFF_MS_MAX: u64 = 5 * 60 * 1000;
@@ -398,6 +398,7 @@ pub(crate) const TABLES: Tables = &[
     &FAILURES,
     &SERVING,
     &super::private::PORTS,
+    &super::served::SERVED,
     &super::hooks::HOOK_RUNS,
     &super::delegation::DELEGATIONS,
     &super::reservations::RESERVATIONS,

@@ -1,9 +1,10 @@
 //! Edits the rows of one app's rollouts and instances.
 
+use super::served;
 use super::types::*;
 use crate::core::{Context, Fault, Key, Table, Txn};
-use crate::deployments::apps::Name;
-use crate::deployments::releases;
+use crate::deployments::apps::{Name, Route};
+use crate::deployments::{has_indexes, releases};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -14,6 +15,8 @@ pub(super) struct Writer<'a, 't> {
     pub(super) app: &'a Name,
     /// The summary lists all replicas, so it is decoded at most once and written only by [`Writer::finish`].
     serving: Option<Serving>,
+    /// The routes that the index has for the app, once the summary is read.
+    indexed: Option<BTreeSet<Route>>,
     /// The replicas that `finish` removes from the summary's lists, each in one pass.
     pub(super) inactive: BTreeSet<Ordinal>,
     pub(super) ended: BTreeSet<(releases::Number, Ordinal)>,
@@ -28,39 +31,53 @@ impl<'a, 't> Writer<'a, 't> {
             ctx,
             app,
             serving: None,
+            indexed: None,
             inactive: BTreeSet::new(),
             ended: BTreeSet::new(),
             launching: None,
         }
     }
 
-    pub(super) fn finish(self) {
-        if let Some(mut serving) = self.serving {
+    pub(super) fn finish(mut self) {
+        if let Some(serving) = &mut self.serving {
             serving
                 .active
                 .retain(|active| !self.inactive.contains(&active.ordinal));
             serving.live.retain(|key| !self.ended.contains(key));
-            SERVING.put(self.txn, self.app, &serving);
+            SERVING.put(self.txn, self.app, serving);
         }
+        if let Some(before) = &self.indexed {
+            served::update_index(self.txn, self.app, before, &served::routes(self.serving.as_ref()));
+        }
+    }
+
+    fn load(&mut self, serving: Option<Serving>) -> Result<(), Fault> {
+        if self.indexed.is_none() && has_indexes(self.txn)? {
+            self.indexed = Some(served::routes(serving.as_ref()));
+        }
+        self.serving = serving;
+        Ok(())
     }
 
     pub(super) fn serving(&mut self) -> Result<&mut Serving, Fault> {
         if self.serving.is_none() {
-            self.serving = Some(SERVING.expect(self.txn, self.app)?);
+            self.load(Some(SERVING.expect(self.txn, self.app)?))?;
         }
         self.serving_or_new()
     }
 
     pub(super) fn serving_or_new(&mut self) -> Result<&mut Serving, Fault> {
         if self.serving.is_none() {
-            self.serving = SERVING.get(self.txn, self.app)?;
+            self.load(SERVING.get(self.txn, self.app)?)?;
         }
         Ok(self.serving.get_or_insert_default())
     }
 
-    pub(super) fn delete_serving(&mut self) {
+    pub(super) fn delete_serving(&mut self) -> Result<(), Fault> {
+        self.serving_or_new()?;
         self.serving = None;
         SERVING.delete(self.txn, self.app);
+        Ok(())
     }
 
     pub(super) fn delete_existing<K: Key, V: Serialize + DeserializeOwned>(

@@ -1,5 +1,5 @@
 use super::queue::{QUEUES, QueueOptions, TASKS, TaskNumber, WAITING, queues};
-use crate::core::{Fault, Millis, NodeId, Page, Range, Revision, Table, Tables, View};
+use crate::core::{Fault, Millis, NodeId, Page, Revision, Table, Tables, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::releases;
 use crate::keys;
@@ -106,19 +106,19 @@ pub fn list(
     RUNS.newest_first(view, app, before, limit)
 }
 
-/// The jobs with a schedule whose last run failed, and that run.
-pub fn failing(view: &dyn View) -> Result<Vec<(Name, String, Number)>, Fault> {
+/// The scheduled jobs of an app whose last run failed, and that run.
+pub fn failing(view: &dyn View, name: &Name, app: &apps::App) -> Result<Vec<(String, Number)>, Fault> {
     let mut failing = Vec::new();
-    for (app, _) in TIMES.list(view, &Range::all(), usize::MAX)? {
-        let declared = apps::get(view, &app)?.filter(|row| row.running);
-        let mut jobs = declared.map(|row| row.spec.jobs).unwrap_or_default();
-        jobs.retain(|_, job| job.schedule.is_some());
-        for (number, run) in list(view, &app, None, usize::MAX)?.items {
-            let Some(end) = run.end else { continue };
-            // Only the latest ended run of a job counts.
-            if jobs.remove(&run.job).is_some() && end.failure.is_some() {
-                failing.push((app.clone(), run.job, number));
-            }
+    let mut jobs = app.spec.jobs.clone();
+    jobs.retain(|_, job| app.running && job.schedule.is_some());
+    if jobs.is_empty() || !TIMES.contains(view, name)? {
+        return Ok(failing);
+    }
+    for (number, run) in list(view, name, None, usize::MAX)?.items {
+        let Some(end) = run.end else { continue };
+        // Only the latest ended run of a job counts.
+        if jobs.remove(&run.job).is_some() && end.failure.is_some() {
+            failing.push((run.job, number));
         }
     }
     Ok(failing)

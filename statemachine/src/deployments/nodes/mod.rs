@@ -12,6 +12,7 @@ mod check;
 mod command;
 mod event;
 mod exclusions;
+mod fit;
 mod types;
 
 pub(crate) use check::check;
@@ -19,6 +20,7 @@ pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub use exclusions::{Exclusion, Exclusions};
+pub use fit::{Requirements, Runtime};
 pub(crate) use types::TABLES;
 pub use types::{
     Capacity, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained, labels, places,

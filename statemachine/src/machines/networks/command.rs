@@ -114,7 +114,9 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
 
 /// Checks that the interfaces in a network can keep their addresses when it changes or is deleted.
 fn check_interfaces(view: &dyn View, before: &Spec, after: Option<&Spec>) -> Result<(), Stop<Refusal>> {
-    for (address, serial) in registry::addresses_within(view, before.cidr)? {
+    for (address, serial) in
+        registry::addresses_within(view, &(before.cidr.network()..=before.cidr.broadcast()))?
+    {
         let is_lost = after.is_none_or(|after| after.objection(address).is_some());
         if is_lost && registry::fixed_addresses(view, &serial)?.contains(&address) {
             let name = before.name.clone();

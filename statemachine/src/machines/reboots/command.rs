@@ -1,4 +1,4 @@
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::types::*;
 use super::{Event, query};

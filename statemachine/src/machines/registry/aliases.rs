@@ -1,6 +1,6 @@
 //! Aliases: what people and the network know a machine by, besides its serial and hardware addresses.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::types::*;
 use crate::core::{Fault, NameError, Order, Range, Table, Txn, View, check_label, check_length};

@@ -10,7 +10,7 @@ use crate::machines::networks;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, RangeInclusive};
 
 /// The maximum number of interfaces of a machine.
 pub const INTERFACES_MAX: usize = 32;
@@ -147,17 +147,24 @@ pub fn assigned(view: &dyn View, machine: &Machine) -> Result<Vec<Assigned>, Fau
     Ok(all)
 }
 
-/// The addresses of machines and BMCs in a subnet, with their machines.
-pub fn addresses_within(view: &dyn View, subnet: IpNet) -> Result<Vec<(IpAddr, Serial)>, Fault> {
+/// The addresses of machines and BMCs in a range, with their machines.
+pub fn addresses_within(
+    view: &dyn View,
+    range: &RangeInclusive<IpAddr>,
+) -> Result<Vec<(IpAddr, Serial)>, Fault> {
     let mut found = Vec::new();
-    let range = Range::all().at_least(&subnet.network());
-    ADDRESSES.scan(view, &range, Order::Ascending, |address, serial| {
-        if !subnet.contains(&address) {
-            return Ok(ControlFlow::Break(()));
-        }
-        found.push((address, serial));
-        Ok(ControlFlow::Continue(()))
-    })?;
+    ADDRESSES.scan(
+        view,
+        &Range::all().at_least(range.start()),
+        Order::Ascending,
+        |address, serial| {
+            if !range.contains(&address) {
+                return Ok(ControlFlow::Break(()));
+            }
+            found.push((address, serial));
+            Ok(ControlFlow::Continue(()))
+        },
+    )?;
     Ok(found)
 }
 

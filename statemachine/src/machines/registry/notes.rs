@@ -1,6 +1,6 @@
 //! Notes: free text that people keep about a machine. Nothing is computed from them, and no selector reads them.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::types::*;
 use crate::core::{Fault, NameError, Table, View, check_length};

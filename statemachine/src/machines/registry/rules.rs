@@ -1,6 +1,6 @@
 //! The rules of a machine's declaration that do not depend on the state.
 //!
-//! Texts that this file puts into refusals or events are frozen: see `core::wording`.
+//! Texts that this file puts into refusals or events are frozen: see `compat::wording`.
 
 use super::refusal::{Refusal, refuse};
 use super::types::*;

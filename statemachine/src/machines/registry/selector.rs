@@ -76,7 +76,7 @@ pub enum SelectorError {
 }
 
 impl SelectorError {
-    /// The message as stored inside other refusals. These texts are frozen: see `core::wording`.
+    /// The message as stored inside other refusals. These texts are frozen: see `compat::wording`.
     pub(crate) fn stored_text(&self) -> String {
         match self {
             Self::Length { length } => {

@@ -288,7 +288,7 @@ pub struct StateError {
 }
 
 impl StateError {
-    /// The message as stored inside other refusals. This text is frozen: see `core::wording`.
+    /// The message as stored inside other refusals. This text is frozen: see `compat::wording`.
     pub(crate) fn stored_text(&self) -> String {
         let text = &self.text;
         format!(

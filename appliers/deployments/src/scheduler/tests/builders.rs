@@ -27,7 +27,11 @@ fn agent(builder: bool) -> Agent {
 }
 
 /// Plans a rollout for agent 1001, which may not build. Agent 1002 is drained or a builder, and apps stay off the servers.
-fn plan_for(release: Option<u64>, is_builder: bool, is_drained: bool) -> (Vec<Command>, Vec<String>) {
+fn plan_for(
+    release: Option<u64>,
+    is_builder: bool,
+    is_drained: bool,
+) -> (Vec<Command>, Vec<onward_node::alarms::AppAlarm>) {
     let mut app = App {
         rollout: rollout(Step::Queued, None),
         ..serving(1002)
@@ -78,7 +82,10 @@ fn a_server_builds_only_if_no_agent_has_the_role() {
     assert_eq!(plan_for(None, false, false), (delegate(1), vec![]));
     let (commands, alarms) = plan_for(None, true, true);
     assert_eq!(commands, []);
-    assert!(alarms[0].contains("waiting for a builder"), "{alarms:?}");
+    assert!(
+        alarms[0].to_string().contains("waiting for a builder"),
+        "{alarms:?}"
+    );
 }
 
 #[test]

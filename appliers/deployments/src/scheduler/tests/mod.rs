@@ -7,13 +7,14 @@ mod simulation;
 use super::plan::{Observed, plan};
 use crate::desired::{Desired, Nodes};
 use crate::link::assignment::Share;
-use crate::state::{App, Demand, Runtime};
+use crate::state::{App, Demand};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Protocol};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{
     self, Active, Ending, Instance, Kind, Ordinal, Rollout, RolloutNumber, Serving, State, Step,
 };
+use onward_statemachine::deployments::nodes::Runtime;
 use onward_statemachine::deployments::{builds, nodes, releases};
 use onward_statemachine::{Actor, Command, Generation, Millis, NodeId, Revision};
 use std::collections::BTreeMap;

@@ -1,7 +1,7 @@
 //! On which nodes the copies of an app run.
 
 use super::*;
-use onward_statemachine::deployments::nodes::{NodeProfile, Offer};
+use onward_statemachine::deployments::nodes::{NodeProfile, Offer, Requirements};
 use onward_statemachine::machines::registry::Selector;
 
 #[test]
@@ -100,10 +100,13 @@ fn apps_run_on_nodes_that_suit_them() {
     };
     let on = |selector: &str, contained| App {
         selector: Selector::parse(selector).expect("a selector"),
-        runtime: if contained {
-            Runtime::Container
-        } else {
-            Runtime::Process
+        requirements: Requirements {
+            runtime: if contained {
+                Runtime::Container
+            } else {
+                Runtime::Process
+            },
+            ..Requirements::default()
         },
         ..serving(1)
     };

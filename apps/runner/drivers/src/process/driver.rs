@@ -71,7 +71,7 @@ impl Driver for ProcessDriver {
     }
 
     fn instances(&self) -> BoxFuture<'_, Vec<InstanceId>> {
-        Box::pin(async move { self.known() })
+        Box::pin(self.known())
     }
 
     fn exits(&self) -> BoxStream<'static, InstanceId> {

@@ -157,6 +157,13 @@ impl ProcessDriver {
         processes_of(&format!("{}{id}", self.scope))
     }
 
+    /// The same on a blocking thread, because a search reads all of `/proc`.
+    async fn search(&self, id: &InstanceId) -> Result<Vec<processes::MarkedProcess>, DriverError> {
+        let mark = format!("{}{id}", self.scope);
+        let found = tokio::task::spawn_blocking(move || processes_of(&mark)).await;
+        found.map_err(|_| DriverError::KillFailed { id: id.clone() })
+    }
+
     /// The copy of the built tree that an instance runs in.
     fn work_folder(&self, id: &InstanceId) -> PathBuf {
         self.home(id).join("app")
@@ -339,7 +346,7 @@ impl ProcessDriver {
     }
 
     async fn end(&self, id: &InstanceId, grace: Duration) -> Result<(), DriverError> {
-        let mut found = self.processes(id);
+        let mut found = self.search(id).await?;
         if !grace.is_zero() {
             signal(&found, Signal::SIGTERM);
         }
@@ -348,12 +355,12 @@ impl ProcessDriver {
             tokio::time::sleep(POLL).await;
             found.retain(|process| processes::lives(process.process));
             if found.is_empty() {
-                found = self.processes(id);
+                found = self.search(id).await?;
             }
         }
         let give_up = Instant::now() + KILL_TIME;
         loop {
-            let left = self.processes(id);
+            let left = self.search(id).await?;
             if left.is_empty() {
                 return Ok(());
             }
@@ -428,14 +435,11 @@ impl ProcessDriver {
         ids
     }
 
-    fn known(&self) -> Vec<InstanceId> {
-        let mut ids = self.on_disk();
+    async fn known(&self) -> Vec<InstanceId> {
         let prefix = format!("{MARK}={}", self.scope);
-        ids.extend(
-            processes::marked(&prefix)
-                .iter()
-                .filter_map(|found| InstanceId::parse(&found.value)),
-        );
+        let marked = local::blocking(move || processes::marked(&prefix)).await;
+        let mut ids = self.on_disk();
+        ids.extend(marked.iter().filter_map(|found| InstanceId::parse(&found.value)));
         ids.sort();
         ids.dedup();
         ids

@@ -151,7 +151,7 @@ async fn an_instance_has_its_environment_and_nothing_else() {
     assert!(matches!(again, Status::Exited { .. }));
     driver.forget(&order.id).await;
     assert_eq!(driver.current_status(&order.id), Status::Absent);
-    assert_eq!(driver.known(), []);
+    assert_eq!(driver.known().await, []);
 }
 
 #[tokio::test]
@@ -178,7 +178,7 @@ async fn a_start_that_was_not_noted_is_found_by_its_mark() {
 
     // As if its folder were gone: still known, and stopped.
     fs::remove_dir_all(home).unwrap();
-    assert_eq!(bed.driver().known(), std::slice::from_ref(&order.id));
+    assert_eq!(bed.driver().known().await, std::slice::from_ref(&order.id));
     bed.driver()
         .stop(&order.id, Duration::from_secs(10))
         .await

@@ -24,6 +24,22 @@ pub struct RolloutPlan {
     pub to: Option<u64>,
     /// The fields of the configuration that would change, such as `spec.env.MODE`. For a rollback, also `commit`.
     pub fields: Vec<Difference>,
+    /// Whether a rollback also restores the app's saved configuration. Otherwise, the next deploy applies the saved one again.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub restores_configuration: bool,
+}
+
+/// The result of a change to an app's configuration.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Configured {
+    /// What the change requires to take effect: `nothing`, a `release` of the current build, or a new `build`. Present only if
+    /// the request has the `deploy` parameter.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requires: Option<String>,
+    /// The number of the rollout that the change started.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rollout: Option<u64>,
 }
 
 /// The current rollout and the serving instances of an app.

@@ -9,7 +9,7 @@ import { ask } from "../../parts/dialog.js";
 import { readWhy } from "../../parts/events.js";
 import { numeric, sortable } from "../../parts/list.js";
 import { button, code, link, notice, prose, rowButton, section, state, when } from "../../parts/widgets.js";
-import { redeclare, release, reviewDeploy } from "./rollouts.js";
+import { redeclare, reviewDeploy } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
 /** @typedef {{ name: string, title: string, owner: string }} Holder The app that has the data, and the one that uses it. */
@@ -125,9 +125,10 @@ function restore({ name: app, title, owner }, { backup, made_at }) {
 /**
  * Requests an add-on, and waits until it has a server. Without one, the type is probably mistyped, so it is removed again.
  * @param {{ app: string, addon: string }} params
+ * @param {true} [deploy] Whether the servers roll out the app once the add-on is ready.
  */
-async function create(params) {
-  await change("put", "/v1/apps/{app}/addons/{addon}", params);
+async function create(params, deploy) {
+  await change("put", "/v1/apps/{app}/addons/{addon}", { ...params, deploy });
   for (const start = Date.now(); Date.now() - start < ASSIGN_MS; await pause(250)) {
     const { addons } = await get("/v1/addons", { app: params.app });
     const { state, failure, database } = addons.find(({ addon }) => addon === params.addon) ?? {};
@@ -181,8 +182,7 @@ function addAddon({ name: app, running, serving }, existing) {
       if (!running || !serving.release) {
         return { view: h("p", `Creates ${params.addon}. The next deploy sets its variables.`), apply: () => create(params) };
       }
-      // The rollout waits until the add-on is ready.
-      const { view, apply } = await reviewDeploy(app, () => create(params).then(() => release(app)));
+      const { view, apply } = await reviewDeploy(app, () => create(params, true));
       return { view: [h("p", `Creates ${params.addon}, and rolls out ${app} when it is ready.`), view], apply };
     },
   });

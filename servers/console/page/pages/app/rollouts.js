@@ -12,8 +12,8 @@ import { describeCommit } from "./commits.js";
 
 /** @param {Params<"get", "/v1/apps/{app}/rollout-plan">} params */
 async function readPlan(params) {
-  const { from, to, fields } = await call("get", "/v1/apps/{app}/rollout-plan", params);
-  return { from, to, fields };
+  const { from, to, fields, restores_configuration } = await call("get", "/v1/apps/{app}/rollout-plan", params);
+  return { from, to, fields, restores_configuration };
 }
 
 /**
@@ -102,13 +102,16 @@ export function rollBack({ name: app }, target) {
       const found = deploys.items.find((one) => one.release === number);
       return found ? describeCommit(found) : number && `release ${number}`;
     }
+    const saved = plan.restores_configuration
+      ? "The saved configuration is restored too."
+      : "The saved configuration is not changed. The next deploy applies it again.";
     const view =
       from === to
         ? [h("p", `Release ${to} keeps serving, and the unfinished deploy is abandoned.`), facts({ Serving: commitOf(to) })]
         : [
             facts({ "Serving now": commitOf(from), "After the rollback": commitOf(to) }),
             differences(`Release ${to} replaces release ${from}`, configuration),
-            configuration.length > 0 && h("p.quiet", "The saved configuration is not changed. The next deploy applies it again."),
+            configuration.length > 0 && h("p.quiet", saved),
           ];
     async function apply() {
       checkUnchanged(plan, await readPlan(params));
@@ -130,7 +133,7 @@ export function rollBack({ name: app }, target) {
 export async function redeclare(name, edit) {
   const app = await call("get", "/v1/apps/{app}", { app: name });
   const spec = { ...app.spec, image: undefined, archive: undefined, ...edit(app.spec) };
-  return { app, ...(await reviewManifest([{ kind: "app", name, spec }], { readAt: app.revision })) };
+  return { app, spec, ...(await reviewManifest([{ kind: "app", name, spec }], { readAt: app.revision })) };
 }
 
 /**
@@ -140,7 +143,7 @@ export async function redeclare(name, edit) {
  * @returns {Promise<Review & { app: App }>}
  */
 export async function reviewChange(name, edit) {
-  const { app, plan, view, apply } = await redeclare(name, edit);
+  const { app, spec, plan, view, apply } = await redeclare(name, edit);
   if (!apply) return { app, view };
   const [step] = plan.steps;
   if (!app.running || !app.serving.release || !step.needs_deploy) {
@@ -161,7 +164,9 @@ export async function reviewChange(name, edit) {
     view: [view, warning, supersedes(app)],
     async apply() {
       checkUnchanged(pending, await readPlan({ app: name }));
-      await apply();
+      const { rollout } = await change("put", "/v1/apps/{app}", { app: name, deploy: true }, spec, app.modified);
+      if (rollout) return;
+      // An earlier change requires a build, which the server does not start unasked.
       await release(name).catch((error) => {
         throw new Error(`The change was saved, but the rollout did not start: ${error.message}`);
       });

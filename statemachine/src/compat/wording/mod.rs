@@ -1,14 +1,16 @@
-//! Display wording for frozen texts.
+//! Display wording for the English that released versions store.
 //!
 //! Any text that `decide` or `evolve` puts into a refusal, reply, event or row is frozen: replicas hash those bytes, so
 //! a release that changed one would diverge from other releases in the same cluster. To improve such a message, leave
 //! the stored text alone and edit the displayed text in `table.rs`.
 //!
-//! An error's `Display` output is not frozen. To store an error as text, call `stored_text`, never `to_string`.
+//! The table does not grow. A new refusal or reason is a variant with values, and its `Display` output is not frozen.
 
 mod table;
 
+use crate::core::NameError;
 use std::collections::BTreeMap;
+use std::fmt;
 
 /// Placeholders whose values are frozen texts too. All other values are copied unchanged.
 const NESTED: [&str; 4] = ["field", "left", "reason", "rule"];
@@ -25,6 +27,14 @@ pub fn reword(stored: &str) -> String {
 pub fn reword_reason(stored: &str) -> String {
     translate(table::REASONS, stored, 1)
 }
+
+impl fmt::Display for NameError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&reword(&self.stored_text()))
+    }
+}
+
+impl std::error::Error for NameError {}
 
 fn translate(table: &[(&str, &str)], text: &str, depth: usize) -> String {
     for (stored, displayed) in table {
@@ -76,7 +86,7 @@ mod tests {
 
     /// All source code below `path`, except this module, with continued string literals joined.
     fn source(path: &Path) -> String {
-        if path.ends_with("core/wording") {
+        if path.ends_with("compat/wording") {
             return String::new();
         }
         if path.is_dir() {
@@ -104,6 +114,15 @@ mod tests {
         for (stored, displayed) in table::REASONS {
             assert_eq!(reword_reason(stored), *displayed);
         }
+    }
+
+    #[test]
+    fn the_table_does_not_grow() {
+        let count = table::REFUSALS.len() + table::REASONS.len();
+        assert!(
+            count <= 133,
+            "store the new refusal or reason as a variant with values"
+        );
     }
 
     #[test]

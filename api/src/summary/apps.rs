@@ -1,0 +1,109 @@
+//! Keeps the census of apps current.
+
+use crate::deployments::apps::condition;
+use crate::deployments::{data as data_alarms, jobs};
+use crate::server::census::AppEntry;
+use onward_node::alarms::AppAlarm;
+use onward_statemachine::deployments::apps::{self, App, Name, Rules};
+use onward_statemachine::deployments::changes::Changes;
+use onward_statemachine::deployments::{addons, data, instances};
+use onward_statemachine::{Fault, View, system};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub(super) fn update(
+    view: &dyn View,
+    entries: &mut BTreeMap<Name, AppEntry>,
+    changes: Changes,
+) -> Result<(), Fault> {
+    let mut gone = changes.removed(entries.keys());
+    if changes.is_everything() {
+        // These outlive their apps.
+        gone.extend(data::all_directories(view)?.into_iter().map(|(app, _)| app));
+        gone.extend(data::all_backups(view)?.into_iter().map(|(app, _)| app));
+        gone.extend(addons::list(view)?.into_iter().map(|(id, _)| id.app));
+    }
+    let mut changed = BTreeMap::from_iter(gone.into_iter().map(|name| (name, None)));
+    changed.extend(changes.apps.into_iter().map(|(name, row)| (name, Some(row))));
+    let now = system::clock(view)?.now;
+    for (name, entry) in entries.iter() {
+        let expires = entry.condition.as_ref().and_then(|condition| condition.expires);
+        if expires.is_some_and(|at| at <= now) {
+            changed.insert(name.clone(), apps::get(view, name)?);
+        }
+    }
+    if changed.is_empty() {
+        return Ok(());
+    }
+    let rules = Rules::read(view)?;
+    let mut shared = BTreeSet::new();
+    for (name, row) in &changed {
+        let entry = read(view, &rules, name, row.as_ref())?;
+        shared.extend(entries.remove(name).into_iter().flat_map(|old| old.shared_names));
+        shared.extend(entry.shared_names.iter().cloned());
+        if entry.exists || !entry.alarms.is_empty() {
+            entries.insert(name.clone(), entry);
+        }
+    }
+    for (name, entry) in entries.iter_mut().filter(|(name, _)| !changed.contains_key(name)) {
+        if (!entry.broken_rules.is_empty() || !entry.shared_names.is_disjoint(&shared))
+            && let Some(row) = apps::get(view, name)?
+        {
+            entry.broken_rules = broken_rules(&rules, name, &row)?;
+        }
+    }
+    Ok(())
+}
+
+fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Result<AppEntry, Fault> {
+    let mut entry = AppEntry::default();
+    let (data, directories) = (data::get(view, app)?, data::directories(view, app)?);
+    if let Some(data) = &data {
+        entry.alarms = data_alarms::critical(view, app, data, &directories)?;
+    }
+    entry
+        .alarms
+        .extend(data_alarms::stray_data(view, app, &directories)?);
+    if let Some((_, reason)) = data::backups(view, app)?.failure {
+        let reason = first_line(reason.split("; its last output").next().unwrap_or_default());
+        entry.alarms.push(AppAlarm::BackupFailed {
+            app: app.clone(),
+            reason,
+        });
+    }
+    for (id, addon) in addons::of_app(view, app)? {
+        entry
+            .alarms
+            .extend(addon.failure.map(|reason| AppAlarm::AddonFailed {
+                app: id.app,
+                addon: id.kind,
+                reason: first_line(&reason),
+            }));
+    }
+    let Some(row) = row else { return Ok(entry) };
+    entry.exists = true;
+    entry.condition = instances::condition(view, app, row)?;
+    // An app that waits for its data already has an alarm for that.
+    if let Some(condition) = &entry.condition
+        && data.is_none_or(|data| data.waiting_since.is_none())
+    {
+        entry.alarms.extend(condition::alarm(app, condition));
+    }
+    entry.alarms.extend(jobs::alarms(view, app, row)?);
+    entry.broken_rules = broken_rules(rules, app, row)?;
+    entry.shared_names = rules.shared_names(app, &row.spec)?;
+    Ok(entry)
+}
+
+fn broken_rules(rules: &Rules<'_>, app: &Name, row: &App) -> Result<Vec<AppAlarm>, Fault> {
+    if row.deleting {
+        return Ok(Vec::new());
+    }
+    let broken = rules.broken_by(app, &row.spec)?.into_iter();
+    Ok(broken
+        .map(|rule| condition::alarm_of_rule(app, &row.spec, rule))
+        .collect())
+}
+
+fn first_line(text: &str) -> String {
+    text.lines().next().unwrap_or_default().to_owned()
+}

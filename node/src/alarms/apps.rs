@@ -1,0 +1,339 @@
+//! Alarms about apps: their replicas, deploys, data, jobs and configuration.
+
+use super::ObjectKind::App;
+use super::Page::Named;
+use super::alarms;
+use super::description::{Description, about, about_site};
+use onward_statemachine::NodeId;
+use onward_statemachine::deployments::apps::{Name, Route};
+use onward_statemachine::deployments::data::{Absence, Problem};
+
+alarms! {
+    AppAlarm as App;
+
+    /// An app that should run has no serving replica.
+    Down { app: Name, crashes: u32, can_roll_back: bool }
+    ("health", "apps", Critical, "debugging-apps.md#failed-deploys-and-crashes") {
+        let state = match crashes {
+            0 => "has no serving replicas".to_owned(),
+            _ => format!("is down after {}", crashed(*crashes)),
+        };
+        failing(app, &format!(" {state}: see "), *can_roll_back)
+    }
+
+    /// One of an app's processes has no running replica.
+    Incomplete { app: Name, process: String, can_roll_back: bool }
+    ("health", "apps", Critical, "debugging-apps.md#failed-deploys-and-crashes") {
+        failing(app, &format!(" has no running replicas of `{process}`: see "), *can_roll_back)
+    }
+
+    /// An app serves, but has crashed repeatedly.
+    Crashing { app: Name, crashes: u32, can_roll_back: bool }
+    ("health", "apps", Warning, "debugging-apps.md#failed-deploys-and-crashes") {
+        failing(app, &format!(" is serving again after {}: see ", crashed(*crashes)), *can_roll_back)
+    }
+
+    /// A replica recently hung or exceeded its memory limit.
+    Unwell { app: Name, reason: String, can_roll_back: bool }
+    ("health", "apps", Warning, "debugging-apps.md#failed-deploys-and-crashes") {
+        failing(app, &format!(": {reason}; see "), *can_roll_back)
+    }
+
+    /// A replica is on a lost or removed agent. Critical if no other replica serves.
+    NodeLost { app: Name, node: NodeId, serves: bool } ("health", "apps", Varies, "agents.md#failures") {
+        let text = if *serves {
+            format!("app `{app}` has a replica on agent {node}, which is lost or removed: see ")
+        } else {
+            format!("app `{app}` is down: it ran on agent {node}, which is lost or removed; see ")
+        };
+        about(App, app, text).command("", format!("rollout list {app}")).critical_if(!serves)
+    }
+
+    /// Replicas or tasks fit on no node.
+    Pending { app: Name, reason: String } ("health", "apps", Warning, "scheduling.md#pending-replicas") {
+        lacks_node(app, format!("app `{app}`: {reason}"))
+    }
+
+    /// No node can replace the replicas on a lost node.
+    NoReplacement { app: Name, node: NodeId } ("no_replacement", "apps", Warning, "scheduling.md#pending-replicas") {
+        lacks_node(app, format!("no node can replace the replicas of app `{app}` on node {node}"))
+    }
+
+    /// A deploy waits for a builder.
+    NoBuilder { app: Name } ("no_builder", "apps", Warning, "scheduling.md#pending-replicas") {
+        lacks_node(app, format!("app `{app}` is waiting for a builder, because all of them are unreachable or drained"))
+            .command(", or add one with ", "node set NODE --builder true")
+    }
+
+    /// The last deploy failed, and the previous release still serves.
+    DeployFailed { app: Name, rollout: u64 } ("deploy", "apps", Warning, "debugging-apps.md#failed-deploys-and-crashes") {
+        about(App, app, format!("the last deploy of app `{app}` failed, and the previous release is still serving"))
+            .command(": see ", format!("rollout get {app} {rollout}"))
+            .fix("roll_back", "Roll back")
+    }
+
+    /// The first deploy of an app failed.
+    NeverServed { app: Name, rollout: u64 } ("deploy", "apps", Warning, "debugging-apps.md#failed-deploys-and-crashes") {
+        about(App, app, format!("app `{app}` has never been deployed successfully, and rollout {rollout} failed"))
+            .command(": see ", format!("rollout get {app} {rollout}"))
+            .fix("deploy", "Deploy again")
+    }
+
+    /// The site's post-deploy hook failed.
+    HookFailed { app: Name, rollout: u64, reason: String } ("post_deploy_hook", "apps", Warning, "deploy-hooks.md") {
+        about(App, app, format!("the post-deploy hook failed for rollout {rollout} of app `{app}`: {reason}"))
+    }
+
+    /// An app's repository cannot be checked for new commits.
+    PollFailed { app: Name, url: String, error: String } ("poll", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("app `{app}`: cannot check {url} for new commits to deploy: {error}"))
+    }
+
+    /// The branch or tag that an app follows no longer exists.
+    RefMissing { app: Name, reference: String } ("ref", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("cannot deploy new commits to app `{app}`: its repository has no branch or tag `{reference}`"))
+            .command("; if the branch was renamed, run ", format!("app set {app} --ref BRANCH"))
+    }
+
+    /// The deploy of a pushed commit was refused.
+    PushRefused { app: Name, reason: String } ("push", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("cannot deploy the pushed commit to app `{app}`: {reason}"))
+    }
+
+    /// The Git server does not accept the status of a deploy.
+    StatusNotReported { app: Name, error: String } ("commit_status", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("cannot report the deploy status of app `{app}` to its git server: {error}"))
+    }
+
+    /// The node that stores an app's data is unavailable.
+    DataUnavailable { app: Name, node: NodeId, absence: Option<Absence>, is_drill: bool }
+    ("data_node", "apps", Critical, "app-data.md#recover-from-a-server-failure") {
+        let advice = match absence {
+            _ if *is_drill => "this cluster is a drill, which that node must not join. To test the app",
+            None => "start that node. If the node is permanently lost",
+            Some(Absence::NotRejoined) => {
+                "the cluster was restored, so that machine must join it again. If the machine is permanently lost"
+            }
+            Some(Absence::Removed) => {
+                "the node was removed from the cluster, so its machine must join again as a new node. If the machine is \
+                 permanently lost"
+            }
+        };
+        about(App, app, format!("app `{app}` is waiting for node {node}, which stores its data: {advice}"))
+            .command(", restore a backup with ", format!("app restore {app}"))
+            .command(", or run ", format!("app start {app} --without-data"))
+            .fix("view_backups", "View backups")
+    }
+
+    /// An app's data directory is missing, empty or superseded.
+    DirectoryUnusable { app: Name, node: NodeId, problem: Problem }
+    ("data_directory", "apps", Critical, "app-data.md#data-directory-alarms") {
+        let description = about(App, app, format!("the data directory of app `{app}` on node {node} {}", problem.explain(app)));
+        match problem {
+            Problem::Missing => description.suggest(format!("app data list {app}")).fix("view_backups", "View backups"),
+            Problem::Empty => description.suggest(format!("app restore {app}")).fix("view_backups", "View backups"),
+            Problem::Superseded => description.suggest(format!("app data list {app}")),
+        }
+    }
+
+    /// An app was started without its data, although it has a backup.
+    StartedWithoutData { app: Name } ("data_directory", "apps", Critical, "app-data.md#data-directory-alarms") {
+        about(App, app, format!("app `{app}` was started without its data, so its new backups lack that data"))
+            .command(": run ", format!("app restore {app}"))
+            .then(", which uses the last backup from before and keeps the new files in a copy")
+            .command("; to continue with the new data, run ", format!("app data acknowledge {app}"))
+            .fix("view_backups", "View backups")
+    }
+
+    /// An app's data directory was emptied, and has new files.
+    DirectoryEmptied { app: Name, node: NodeId } ("data_directory", "apps", Critical, "app-data.md#data-directory-alarms") {
+        about(App, app, format!(
+            "the data directory of app `{app}` on node {node} was emptied, and the app has written new files since"
+        ))
+        .command(": run ", format!("app restore {app}"))
+        .then(", which uses the last backup from before and keeps those files in a copy")
+        .command("; if the app empties the directory itself, run ", format!("app data acknowledge {app}"))
+        .fix("view_backups", "View backups")
+    }
+
+    /// A failover has lost the writes since an app's last backup.
+    DataLost { app: Name, node: NodeId, backup: u64, from: String, until: String }
+    ("failover", "apps", Critical, "app-data.md#automatic-failover") {
+        about(App, app, format!(
+            "app `{app}` has lost data in a failover: node {node} failed, and the app continues from backup {backup}, \
+             without the writes between {from} and {until}"
+        ))
+        .command("; see ", format!("app data list {app}"))
+        .command(", and end this alarm with ", format!("app data acknowledge {app}"))
+    }
+
+    /// A node has an unexpected copy of an app's data.
+    UnexpectedCopy { app: Name, nodes: Vec<NodeId>, app_exists: bool }
+    ("data_copy", "apps", Warning, "app-data.md#data-directory-alarms") {
+        let nodes = Vec::from_iter(nodes.iter().map(|node| format!("node {node}"))).join(", ");
+        let meaning = if *app_exists { "it may have writes that the app lacks" } else { "no such app exists" };
+        about(App, app, format!("there is an unexpected copy of the data of app `{app}`: it is on {nodes}, and {meaning}"))
+            .command("; see ", format!("app data list {app}"))
+            .command(", then use or delete the copy, or run ", format!("app data acknowledge {app}"))
+    }
+
+    /// An app wrote a database outside of `$DATA_DIR`.
+    TemporaryDatabase { app: Name, files: Vec<String>, path: String, node: NodeId }
+    ("temporary_database", "apps", Warning, "app-data.md#databases-in-temporary-directories") {
+        // The app chooses the names.
+        let files = files.join(", ").replace(|c: char| c == '`' || c.is_control(), "?");
+        about(App, app, format!(
+            "app `{app}` wrote a database outside of $DATA_DIR, so each new replica starts without it: {files}; Onward \
+             keeps the files for a week in {path} on node {node}"
+        ))
+        .command("; store the database in $DATA_DIR, or run ", format!("app data acknowledge {app}"))
+    }
+
+    /// An app's data is on an observer.
+    DataOnObserver { app: Name, node: NodeId }
+    ("data_on_observer", "apps", Warning, "app-data.md#move-an-app-to-another-server") {
+        about(App, app, format!("app `{app}` stores its data on observer {node}, outside the active site"))
+            .command(": run ", format!("app move {app} NODE"))
+    }
+
+    /// An app's data must leave its node, and no other node can run the app.
+    DataCannotMove { app: Name, node: NodeId } ("data_cannot_move", "apps", Warning, "scheduling.md#pending-replicas") {
+        lacks_node(app, format!("the data of app `{app}` cannot leave node {node}, because no other node can run the app"))
+    }
+
+    /// The last backup or restore of an app's data failed.
+    BackupFailed { app: Name, reason: String } ("backup", "apps", Warning, "app-data.md#failed-backups-and-quotas") {
+        about(App, app, format!("app `{app}` has a data backup or restore problem: {reason}"))
+            .command("; see ", format!("app backups {app}"))
+            .fix("back_up", "Back up now")
+    }
+
+    /// Creating, repairing or removing an add-on failed.
+    AddonFailed { app: Name, addon: String, reason: String } ("addon", "apps", Warning, "addons.md") {
+        about(App, app, format!("add-on `{addon}` of app `{app}` failed: {reason}"))
+            .command("; see ", format!("addon list {app}"))
+            .key(addon)
+            .fix("fix_addon", "Fix add-on")
+    }
+
+    /// After a restore, a database on an external server belongs to no add-on.
+    UnknownDatabase { addon: String, database: String } ("unknown_database", "apps", Warning, "addons.md") {
+        about_site(format!(
+            "database `{database}` on the external {addon} server belongs to no add-on, and may have been created after \
+             the restored backup; import its data into an add-on, and then drop or rename it"
+        ))
+        .key(format!("{addon}/{database}"))
+    }
+
+    /// After a restore, an external server cannot be checked for such databases.
+    DatabasesUnchecked { addon: String, error: String } ("databases_unchecked", "apps", Warning, "addons.md") {
+        about_site(format!(
+            "cannot check the external {addon} server for databases that were created after the restored backup: {error}"
+        ))
+        .key(addon)
+    }
+
+    /// The last run of a scheduled job failed.
+    JobFailed { app: Name, job: String, run: u64 } ("job", "apps", Warning, "jobs.md") {
+        about(App, app, format!("job `{job}` of app `{app}` failed"))
+            .command(": see ", format!("logs {app} --run {run}"))
+            .key(job)
+            .fix("run_job", "Run again")
+    }
+
+    /// A queue has tasks with no retries left.
+    TasksFailed { app: Name, job: String, count: usize } ("tasks", "apps", Warning, "jobs.md") {
+        about(App, app, format!("job `{job}` of app `{app}` has failed tasks ({count})"))
+            .command(": see ", format!("job tasks {app} --state failed"))
+            .command(", then run ", format!("job retry {app} {job}"))
+            .command(" or ", format!("job cancel {app} {job} --failed"))
+            .key(job)
+            .fix("retry_tasks", "Retry tasks")
+    }
+
+    /// A route overrides the built-in address of another app.
+    AddressOverridden { app: Name, declared_by: Name, route: Route, owner: Name }
+    ("route", "apps", Warning, "debugging-apps.md#app-alarms", naming [owner, declared_by]) {
+        about(App, app, format!(
+            "route `{route}` of app `{app}` overrides the address of app `{owner}`: remove the route from app `{declared_by}`"
+        ))
+        .key(route)
+        .fix("view_domains", "Edit domains")
+    }
+
+    /// A route has a restricted host that nobody has approved.
+    HostNotApproved { app: Name, declared_by: Name, route: Route, owner: Option<Name>, reason: String, permission: String }
+    ("route", "apps", Warning, "debugging-apps.md#app-alarms", naming owner) {
+        about(App, app, format!("app `{app}` has the route `{route}`, but that host {reason}"))
+            .command(": remove the route, or approve it by running ", format!("app set {declared_by}"))
+            .then(&format!(" with the permission `{permission}`"))
+            .key(route)
+            .fix("view_domains", "Edit domains")
+    }
+
+    /// An app publishes a port that is reserved for connections between apps.
+    PortReserved { app: Name, port: u16, owner: Option<Name> }
+    ("reserved_port", "apps", Warning, "debugging-apps.md#app-alarms", naming owner) {
+        let problem = match owner {
+            Some(owner) => format!("other apps use to connect to app `{owner}`"),
+            None => "is reserved for connections between apps".to_owned(),
+        };
+        about(App, app, format!("app `{app}` publishes port {port}, which {problem}"))
+            .command(": publish another port, and close this one with ", format!("app set {app} --publish {port}-"))
+            .key(port)
+    }
+
+    /// An app sets a build variable that configures the builder.
+    BuildVariableReserved { app: Name, name: String } ("build_variable", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("app `{app}` has the reserved build variable `{name}`"))
+            .command(": remove it with ", format!("app set {app} --build-env {name}-"))
+            .key(name)
+    }
+
+    /// An app requires a sign-in, but the site has no single sign-on.
+    NoSignIn { app: Name } ("sign_in", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("nobody can sign in to app `{app}`, because the site has no single sign-on"))
+            .command(": configure the `sso.*` settings, or run ", format!("app set {app} --unset auth"))
+    }
+
+    /// A preview still has the variables and workers of production.
+    PreviewNotIsolated { app: Name, parent: Name }
+    ("inheritance", "apps", Warning, "debugging-apps.md#app-alarms", naming [parent]) {
+        about(App, app, format!("preview `{app}` still has the environment variables and workers of app `{parent}`"))
+            .command(": isolate it with ", format!("app set {parent}"))
+            .command(", then ", format!("deploy {app}"))
+    }
+
+    /// An environment or a preview will lose the build secrets of production.
+    BuildSecretsInherited { app: Name, parent: Name }
+    ("inheritance", "apps", Warning, "debugging-apps.md#app-alarms", naming [parent]) {
+        about(App, app, format!(
+            "app `{app}` will no longer inherit the build secrets of app `{parent}` in its next build: add the \
+             `build_secrets` it needs to the configuration of `{parent}`"
+        ))
+        .command(", or accept the change with ", format!("app set {parent}"))
+    }
+}
+
+/// `rest` continues the sentence after the app's name, up to the command.
+fn failing(app: &Name, rest: &str, can_roll_back: bool) -> Description {
+    let description = about(App, app, format!("app `{app}`")).command(rest, format!("app failures {app}"));
+    if can_roll_back {
+        description.fix("roll_back", "Roll back")
+    } else {
+        description.fix("view_logs", "View logs")
+    }
+}
+
+fn lacks_node(app: &Name, text: String) -> Description {
+    about(App, app, text)
+        .command("; see ", "node list")
+        .fix_on(Named("nodes"), "add_agent", "Add agent")
+}
+
+fn crashed(crashes: u32) -> String {
+    match crashes {
+        1 => "a crash".to_owned(),
+        _ => format!("{crashes} consecutive crashes"),
+    }
+}

@@ -1,0 +1,78 @@
+//! Alarms of a machine that runs apps.
+
+use super::ObjectKind::{App, Team};
+use super::alarms;
+use super::description::{about, about_site};
+use onward_statemachine::deployments::apps::Name;
+use std::net::SocketAddr;
+
+alarms! {
+    /// Servers and agents raise these. From an agent, their topic is `agents`.
+    HostAlarm as Host;
+
+    /// A replica listens on all addresses, so clients can bypass the ingress.
+    Exposed { app: Name, port: u16 } ("exposed", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("app `{app}` (port {port}) {}", HostAlarm::EXPOSED))
+    }
+
+    /// Another program has a port that an app publishes.
+    PortTaken { app: Name, address: SocketAddr, error: String } ("port", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!(
+            "app `{app}` cannot be published at {address} ({error}): publish another port, or stop the program that uses \
+             this one"
+        ))
+        .key(address.port())
+    }
+
+    /// An app publishes a port outside `ingress.ports`.
+    PortNotAllowed { app: Name, port: u16 } ("port", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!("app `{app}` cannot be published on port {port}: the port is not allowed by `ingress.ports`"))
+            .key(port)
+    }
+
+    /// Another program has an app's private port.
+    PrivatePortTaken { app: Name, port: u16, error: String } ("port", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(App, app, format!(
+            "cannot route `{app}.internal:{port}` to app `{app}` ({error}): stop the process that has bound this port on \
+             the wildcard address"
+        ))
+        .key(port)
+    }
+
+    /// The container runtime's disk is nearly full, and no old images are left to remove.
+    ImageDiskNearlyFull { directory: String, free_mib: u64 } ("image_disk", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about_site(format!(
+            "the container runtime's disk ({directory}) has only {free_mib} MiB free, and there are no old release images \
+             left to remove; check usage with `docker system df` and free space with `docker system prune`"
+        ))
+    }
+
+    /// A node cannot enforce a team's quota.
+    QuotaNotEnforced { team: String, error: String } ("quota_not_enforced", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(Team, team, format!("the quota of team `{team}` is not enforced on this node: {error}"))
+    }
+
+    /// The kernel killed a process of a team that used twice its memory quota, within the last five minutes.
+    TeamOutOfMemory { team: String, mib: u64 } ("team_memory", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(Team, team, format!(
+            "team `{team}` used {mib} MiB on one node, which is twice its quota `memory`, so the kernel killed a process"
+        ))
+    }
+
+    /// A team reached its process quota within the last five minutes.
+    TeamOutOfProcesses { team: String, count: u64 } ("team_processes", "apps", Warning, "debugging-apps.md#app-alarms") {
+        about(Team, team, format!(
+            "team `{team}` reached its quota `processes` ({count} on one node), so it could not start a process or a thread"
+        ))
+    }
+
+    /// An agent cannot apply the site settings, open its ports or save its state.
+    AgentFailing { error: String } ("agent_error", "agents", Warning, "agents.md#failures") {
+        about_site(error)
+    }
+}
+
+impl HostAlarm {
+    /// Completes a sentence about a replica, also in its log.
+    pub const EXPOSED: &str = "listens on all addresses, so clients can bypass the ingress and its sign-in; make it listen on $HOST instead";
+}

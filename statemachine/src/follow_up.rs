@@ -1,0 +1,48 @@
+//! Commands that follow from others, in the same revision. An operation that spans two areas therefore does not depend on a
+//! client that sends the second step.
+
+use crate::Command;
+use crate::core::{Fault, View};
+use crate::deployments::apps::{self, Name};
+use crate::deployments::{addons, instances};
+use crate::log::system;
+
+pub(crate) const FEATURE_LEVEL: u32 = 12;
+
+/// The command that runs once `command` is accepted. `view` has the state before both. If the follow-up is refused, `command`
+/// still stands.
+pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Option<Command>, Fault> {
+    match command {
+        Command::Instances(instances::Command::Rollback { app, release }) if is_enabled(view)? => {
+            let restored = instances::restored_configuration(view, app, *release)?;
+            Ok(restored.map(|spec| {
+                Command::Apps(apps::Command::Set {
+                    name: app.clone(),
+                    spec: Box::new(spec),
+                    expect: None,
+                })
+            }))
+        }
+        Command::Addons(addons::Command::Report {
+            id,
+            report: addons::Report::Ensured { .. },
+            ..
+        }) if addons::deploys_when_ready(view, id)? => release(view, &id.app),
+        _ => Ok(None),
+    }
+}
+
+pub(crate) fn is_enabled(view: &dyn View) -> Result<bool, Fault> {
+    Ok(system::gate(view)?.feature_level >= FEATURE_LEVEL)
+}
+
+/// Rolls out the code that serves, if any does.
+fn release(view: &dyn View, app: &Name) -> Result<Option<Command>, Fault> {
+    let serving = instances::serving(view, app)?.and_then(|serving| serving.release);
+    Ok(serving.map(|_| {
+        Command::Instances(instances::Command::Release {
+            app: app.clone(),
+            code: instances::Code::Present,
+        })
+    }))
+}
