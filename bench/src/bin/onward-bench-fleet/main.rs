@@ -2,6 +2,7 @@
 
 mod agent;
 mod cluster;
+mod large;
 mod nomad;
 mod processes;
 mod simulated;
@@ -42,6 +43,7 @@ enum Part {
     Simulated,
     Starting,
     Waking,
+    Large,
 }
 
 struct Row {
@@ -81,6 +83,9 @@ fn main() -> Result<()> {
     }
     if includes(Part::Waking) {
         rows.push(waking::measure(&options.onward, divisor)?);
+    }
+    if includes(Part::Large) {
+        rows.extend(large::measure(&options.onward, divisor)?);
     }
 
     let mut text = "| Test | Result | Target | Met |\n|---|---|---|---|\n".to_owned();
