@@ -155,7 +155,10 @@ fn a_rollback_lasts_and_failures_are_visible() {
     browser.press("Roll back");
     browser.shows("Release 1 replaces release 2");
     browser.shows("spec.env.MODE(hidden) → none");
+    browser.shows("The saved configuration is restored too.");
     browser.confirm("Roll back");
+    assert!(get(&cluster, "apps/web")["spec"]["env"]["MODE"].is_null());
+    cluster.ok(&["app", "set", "web", "MODE=bad", "--no-deploy"]);
     browser.shows("The running release differs from the saved configuration");
     browser.press("Scale");
     browser.fill("Replicas", "2");

@@ -213,6 +213,9 @@ fn spec_with(fields: &Value) -> Value {
 
 async fn set_deploy_change_and_roll_back(field: &str, requires: &str, value: Value, context: Value) {
     let site = site().await.with_secrets().await;
+    let capacity = json!({"memory_mib": 1000, "cpu_milli": 1000, "gpus": []});
+    site.propose(json!({"Nodes": {"ReportCapacity": {"node": 1, "capacity": capacity}}}))
+        .await;
     for name in ["a.tar", "b.tar"] {
         let put = json!({"name": name, "digest": "1".repeat(64), "size": 1, "expect": null, "quota": null});
         site.propose(json!({"Files": {"Put": put}})).await;
