@@ -322,3 +322,25 @@ async fn an_add_on_is_rolled_out_when_it_is_ready() {
         );
     }
 }
+
+#[tokio::test]
+async fn ports_and_served_routes_stay_taken_when_their_indexes_are_built() {
+    let site = Site::new();
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 11}}}))
+        .await;
+    let ports = json!({"ports": [{"listen": 5000}]});
+    let mut spec = spec_with(&ports);
+    spec["routes"] = json!([{"host": "shop.example", "path": "/"}]);
+    site.json("PUT", "/v1/apps/web", &spec).await.ok();
+    site.deploy_web().await;
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
+        .await;
+    let violations = site.node.read(onward_statemachine::check::check);
+    assert!(violations.is_empty(), "{violations:?}");
+    let refused = site.json("PUT", "/v1/apps/other", &spec_with(&ports)).await;
+    assert!(
+        refused.body["detail"].to_string().contains("`web`"),
+        "{}",
+        refused.body
+    );
+}
