@@ -133,7 +133,7 @@ fn update_alarm(content: &Content, pass: &Pass) {
     pass.set_alarms(is_behind.then_some(ServerAlarm::ObserverLacksFiles { missing }));
 }
 
-/// Those of `digests` that the log refers to and that are neither here nor offloaded, with their sizes.
+/// The referenced digests that are neither stored on this node nor offloaded, with their sizes.
 fn missing_of(content: &Content, digests: impl IntoIterator<Item = Digest>) -> Vec<(Digest, u64)> {
     let mut local = content.reader.read(|view| {
         let mut local = Vec::new();

@@ -37,7 +37,7 @@ fn has_footer(path: &Path) -> io::Result<bool> {
     Ok(magic == FOOTER_MAGIC)
 }
 
-/// Deletes those of the files that the database does not use. One that it uses is damaged, but may still hold data.
+/// Deletes the files that the database does not use. A file in use is damaged, but may still hold data.
 pub(super) fn remove(db: &DB, files: &[(u64, PathBuf)]) -> io::Result<()> {
     for (number, path) in files {
         if !is_live(db, *number)? {

@@ -37,7 +37,7 @@ fields! {
         pub memory_mib: Option<u32> => Release,
         /// The CPU limit, in thousandths of a processor.
         pub cpu_milli: Option<u32> => Release,
-        /// Persistent folders of the container, by name.
+        /// Persistent directories of the container, by name.
         pub volumes: BTreeMap<String, String> => Release,
         /// What does not count of the image.
         pub ignored: BTreeSet<Instruction> => Release,

@@ -47,7 +47,7 @@ fields! {
     /// How a process runs. What a worker leaves out is as the app has it.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     pub struct Process {
-        /// Shell text; where it is empty, that of the Procfile, or the command of the image.
+        /// A shell command. If it is empty, the Procfile's or the image's command runs.
         pub run: String => Release,
         pub replicas: u32 => Live,
         /// Whether each node that the app may run on has one copy, whatever `replicas` says.

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 fields! {
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
     pub struct Site {
-        /// The folder within the built tree, or within the image that a Dockerfile makes.
+        /// The directory within the built tree, or within the image that a Dockerfile makes.
         pub folder: String => Build,
         /// Whether paths without a file serve the index, as a single-page app needs.
         pub spa: bool => Release,

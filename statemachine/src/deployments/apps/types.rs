@@ -96,7 +96,7 @@ fields! {
         pub health: Health => Release,
         /// How long an instance that was asked to stop may take, in ms.
         pub stop_grace_ms: u64 => Release,
-        /// How long requests under way may take after the route was switched, in ms.
+        /// How long in-flight requests may take after the route was switched, in ms.
         pub drain_ms: u64 => Release,
         /// The container settings, if the app runs in a container.
         pub container: Container => Nested,
