@@ -43,8 +43,8 @@ impl Apps for LocalApps {
                 },
             );
         }
-        for (app, used) in self.runner.usage().iter() {
-            let figures = all.entry(app.clone()).or_default();
+        for (app, used) in self.runner.usage() {
+            let figures = all.entry(app).or_default();
             (figures.memory_bytes, figures.cpu_ms) = (used.memory_bytes, used.cpu_ms);
         }
         for (app, addresses) in self.published.get().iter() {

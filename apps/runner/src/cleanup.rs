@@ -39,7 +39,7 @@ impl Cleanup {
         let mut remove_at = Instant::now() + FILES;
         loop {
             task.set("rotating large logs");
-            self.drivers.maintain().await;
+            self.drivers.rotate_logs().await;
             match self.disk_space.reclaim().await {
                 Ok(images) => task.set_alarms(self.disk_space.alarm(images).await),
                 Err(error) => show_error(&task, NAME, format!("cannot free disk space: {error}")),

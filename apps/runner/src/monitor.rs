@@ -9,8 +9,8 @@ use crate::exposure::Exposure;
 use crate::failure::show_error;
 use crate::platform::Platform;
 use crate::team_limits::TeamLimits;
-use crate::{Assignment, Link, LocalIngress, Report, Settings, health};
-use onward_node::{CallError, Live, Task, Tasks};
+use crate::{AssignedApp, Assignment, Link, LocalIngress, Report, Settings, health};
+use onward_node::{CallError, Live, Task, Tasks, differences};
 use onward_runner_drivers::{Handle, InstanceId, Registry, Stats};
 use onward_statemachine::deployments;
 use onward_statemachine::deployments::apps::{Name, Probe, Spec};
@@ -94,6 +94,39 @@ fn replicas(assignment: &Assignment) -> Vec<Replica<'_>> {
     replicas
 }
 
+/// Narrows assignments to the apps that have processes. A static site has none between its builds and jobs.
+#[derive(Default)]
+struct Watched {
+    all: Arc<BTreeMap<Name, Arc<AssignedApp>>>,
+    with_processes: Arc<BTreeMap<Name, Arc<AssignedApp>>>,
+}
+
+impl Watched {
+    fn narrow(&mut self, assignment: &Assignment) -> Assignment {
+        let has_processes = |app: &&Arc<AssignedApp>| {
+            let is_site = |id: &InstanceId| app.release(id.release).is_some_and(|it| it.spec.site.is_some());
+            app.step.is_some()
+                || !app.jobs.is_empty()
+                || !app
+                    .instances
+                    .iter()
+                    .all(|(id, row)| row.process_name.is_web() && is_site(id))
+        };
+        for (name, app) in differences(&self.all, &assignment.apps) {
+            let apps = Arc::make_mut(&mut self.with_processes);
+            match app.filter(has_processes) {
+                Some(app) => apps.insert(name.clone(), Arc::clone(app)),
+                None => apps.remove(name),
+            };
+        }
+        self.all = Arc::clone(&assignment.apps);
+        Assignment {
+            apps: Arc::clone(&self.with_processes),
+            ..assignment.clone()
+        }
+    }
+}
+
 pub(crate) struct Monitor {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) drivers: Arc<Registry>,
@@ -111,8 +144,9 @@ impl Monitor {
         let mut histories = BTreeMap::new();
         let mut limits = TeamLimits::default();
         let mut exposure = Exposure::default();
+        let mut watched = Watched::default();
         loop {
-            let assignment = self.link.assignment();
+            let assignment = watched.narrow(&self.link.assignment());
             let mut alarms = Vec::new();
             if self.platform.isolates_apps() {
                 alarms.extend(
@@ -126,7 +160,10 @@ impl Monitor {
                 alarms.extend(exposure.pass(&assignment, &self.drivers).await);
             }
             task.set_alarms(alarms);
-            match self.pass(&task, &mut histories).await {
+            match self
+                .pass(&task, &watched.narrow(&self.link.assignment()), &mut histories)
+                .await
+            {
                 Ok(()) if histories.is_empty() => task.set("no replicas to monitor"),
                 Ok(()) if histories.len() == 1 => task.set("monitoring 1 replica"),
                 Ok(()) => task.set(format!("monitoring {} replicas", histories.len())),
@@ -142,15 +179,15 @@ impl Monitor {
     async fn pass(
         &self,
         task: &Task,
+        assignment: &Assignment,
         histories: &mut BTreeMap<InstanceId, History>,
     ) -> Result<(), CallError> {
-        let assignment = self.link.assignment();
-        let replicas = replicas(&assignment);
+        let replicas = replicas(assignment);
         if replicas.is_empty() {
-            self.account(&assignment, &BTreeMap::new(), histories);
+            self.account(assignment, &BTreeMap::new(), histories);
             return Ok(());
         }
-        if let Err(error) = self.refresh_names(&assignment).await {
+        if let Err(error) = self.refresh_names(assignment).await {
             show_error(
                 task,
                 NAME,
@@ -160,7 +197,7 @@ impl Monitor {
         let frozen = self.frozen.get();
         let mut handles: Vec<Handle> = replicas.iter().map(|it| it.handle.clone()).collect();
         let stats = self.drivers.stats(&handles).await;
-        self.account(&assignment, &stats, histories);
+        self.account(assignment, &stats, histories);
         handles.retain(|handle| histories[handle.id()].is_idle && stats[handle.id()].process_count > 0);
         let connections = self.drivers.connections(&handles).await;
         let domain = self.ingress.domain();
@@ -234,7 +271,7 @@ impl Monitor {
         histories: &mut BTreeMap<InstanceId, History>,
     ) {
         let mut usage = BTreeMap::clone(&self.usage.get());
-        usage.retain(|app, _| assignment.catalog.contains_key(app));
+        usage.retain(|app, sum| sum.cpu_ms > 0 && assignment.catalog.contains_key(app));
         for sum in usage.values_mut() {
             sum.memory_bytes = 0;
         }

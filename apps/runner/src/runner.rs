@@ -381,8 +381,16 @@ impl Runner {
         self.logs.clone()
     }
 
-    pub fn usage(&self) -> Arc<BTreeMap<Name, Usage>> {
-        self.monitor.usage.get()
+    /// Has an entry for every app that has an instance here.
+    pub fn usage(&self) -> BTreeMap<Name, Usage> {
+        let assignment = self.monitor.link.assignment();
+        let present = assignment
+            .apps
+            .iter()
+            .filter(|(_, app)| !app.instances.is_empty());
+        let mut all = BTreeMap::from_iter(present.map(|(name, _)| (name.clone(), Usage::default())));
+        all.extend(BTreeMap::clone(&self.monitor.usage.get()));
+        all
     }
 
     /// The loopback address to which private names resolve on this node.

@@ -28,6 +28,16 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
     }
 }
 
+/// Whether the app's data needs nothing before its next backup.
+pub(super) fn is_settled(planner: &Planner<'_>, app: &App) -> bool {
+    app.backups.asked.is_none()
+        && app.backups.restoring.is_none()
+        && app.directories.operation.is_none()
+        && app
+            .home()
+            .is_none_or(|node| planner.placer.takes_work(node).is_ok())
+}
+
 /// Whether a restore or a switch needs a node that is unreachable. The app is not stopped for it.
 pub(super) fn is_about_to_fail(observed: &Observed, app: &App) -> bool {
     let node = app.backups.restoring.as_ref().and_then(|it| it.node);
@@ -272,19 +282,24 @@ impl Step<'_, '_> {
             .then(|| BackupCommand::Move { node }.on(name))
     }
 
-    fn back_up(&self) -> Option<Command> {
+    fn back_up(&mut self) -> Option<Command> {
         let app = self.app;
         let every_ms = u64::from(app.backup.every_s?) * 1000;
         let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
         let last = app.backups.kept.last().map(|backup| backup.at).max(failed_at);
-        let is_due = last.is_none_or(|at| self.observed.now.since(at) >= every_ms);
+        if let Some(due) = last
+            .map(|at| at.plus(every_ms))
+            .filter(|due| self.observed.now < *due)
+        {
+            self.planner.wake(due);
+            return None;
+        }
         // An app that sleeps gets one more backup, for what it wrote before.
         let slept_at = app
             .scaling
             .as_ref()
             .filter(|_| app.is_asleep() && app.live.is_empty())
             .map(|it| it.since);
-        (is_due && (!app.serving.active.is_empty() || slept_at > last))
-            .then(|| BackupCommand::Ask.on(self.name))
+        (!app.serving.active.is_empty() || slept_at > last).then(|| BackupCommand::Ask.on(self.name))
     }
 }

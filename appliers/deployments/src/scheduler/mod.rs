@@ -23,12 +23,11 @@ use onward_node::{Live, Reader};
 use onward_runner::InFlight;
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::deployments_changed;
-use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::State;
 use onward_statemachine::deployments::pools;
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{NodeId, Revision, codec, standby};
-use plan::Observed;
+use plan::{ALWAYS, Agenda, Observed};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -55,15 +54,15 @@ struct LastPass {
     /// The revision of the replica before the pass.
     applied: Revision,
     observed: Observed,
-    settled: BTreeSet<Name>,
+    agenda: Agenda,
 }
 
-/// The apps that were `settled` and need not be planned again.
-fn still_settled(
-    mut settled: BTreeSet<Name>,
+/// Adds the apps that have changed to the last agenda. `None` if the nodes have changed, which concerns every app.
+fn updated_agenda(
+    mut agenda: Agenda,
     (old, before): (&Desired, &Observed),
     (new, now): (&Desired, &Observed),
-) -> BTreeSet<Name> {
+) -> Option<Agenda> {
     let nodes = |it: &Observed| {
         (
             it.spares_servers,
@@ -74,13 +73,14 @@ fn still_settled(
         || nodes(before) != nodes(now)
         || before.unresponsive != now.unresponsive
         || before.observers != now.observers
+        || old.feature_level != new.feature_level
     {
-        return BTreeSet::new();
+        return None;
     }
     for (name, _) in onward_node::differences(old.apps(), new.apps()) {
-        settled.remove(name);
+        agenda.insert(name.clone(), ALWAYS);
     }
-    settled
+    Some(agenda)
 }
 
 impl Scheduler {
@@ -110,19 +110,6 @@ impl Scheduler {
     }
 
     fn observe(&mut self, pass: &Pass, desired: &Desired) -> Observed {
-        let now = Instant::now();
-        let single = desired
-            .apps()
-            .values()
-            .filter(|app| app.processes.iter().any(|process| process.single));
-        let draining = single.flat_map(|app| {
-            app.live
-                .iter()
-                .filter(|(_, row)| row.state == State::Draining && app.process(&row.process_name).single)
-        });
-        self.draining = draining
-            .map(|(id, _)| (id.clone(), *self.draining.get(id).unwrap_or(&now)))
-            .collect();
         let leads_ms = pass.led_for.unwrap_or_default().as_millis() as u64;
         let mut contacts = contacts(&pass.status, leads_ms);
         // A former voter still runs apps and stores their data, until they have moved.
@@ -151,20 +138,29 @@ impl Scheduler {
             now: pass.now(),
             contacts,
             lost_after_ms: self.lost_after.get().as_millis() as u64,
-            draining_ms: self
-                .draining
-                .iter()
-                .map(|(id, since)| (id.clone(), (now - *since).as_millis() as u64))
-                .collect(),
-            settled: BTreeSet::new(),
+            ..Observed::default()
         };
-        if let Some(last) = self.last.take() {
-            observed.settled = still_settled(
-                last.settled,
+        observed.agenda = self.last.take().and_then(|last| {
+            updated_agenda(
+                last.agenda,
                 (&last.snapshot.desired, &last.observed),
                 (desired, &observed),
-            );
-        }
+            )
+        });
+        let now = Instant::now();
+        let draining = observed.due(desired).into_iter().flat_map(|(_, app)| {
+            app.live
+                .iter()
+                .filter(|(_, row)| row.state == State::Draining && app.process(&row.process_name).single)
+        });
+        self.draining = draining
+            .map(|(id, _)| (id.clone(), *self.draining.get(id).unwrap_or(&now)))
+            .collect();
+        observed.draining_ms = self
+            .draining
+            .iter()
+            .map(|(id, since)| (id.clone(), (now - *since).as_millis() as u64))
+            .collect();
         observed
     }
 }
@@ -206,7 +202,7 @@ impl Applier for Scheduler {
             snapshot,
             applied,
             observed,
-            settled: plan.settled,
+            agenda: plan.agenda,
         });
         Ok(Next::new(self.proposals.summary()).after(Self::INTERVAL.min(Duration::from_millis(delay_ms))))
     }

@@ -16,6 +16,7 @@ use onward_statemachine::deployments::{builds, data, jobs, releases};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Command, Millis, NodeId};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// For how long a starting replica counts toward the site's limit of [`LAUNCH_MAX`]. Slow builds must not stall other apps.
 const LAUNCH_COUNTED_MS: u64 = 10_000;
@@ -40,11 +41,26 @@ pub(super) struct Observed {
     pub(super) lost_after_ms: u64,
     /// How long each draining instance of a single-instance process has been draining, as far as this node saw it, in ms.
     pub(super) draining_ms: BTreeMap<InstanceId, u64>,
-    /// The apps of an earlier [`Plan::settled`] that have not changed since, provided that no node has.
-    pub(super) settled: BTreeSet<Name>,
+    /// The last [`Plan::agenda`], with the apps that have changed since. `None` plans every app.
+    pub(super) agenda: Option<Agenda>,
 }
 
+/// When each app must be planned again. The other apps need nothing until they or the nodes change.
+pub(super) type Agenda = BTreeMap<Name, Millis>;
+/// The time in an [`Agenda`] of an app that is part of every plan.
+pub(super) const ALWAYS: Millis = Millis(0);
+
 impl Observed {
+    /// The apps to plan now.
+    pub(super) fn due<'a>(&self, desired: &'a Desired) -> Vec<(&'a Name, &'a Arc<App>)> {
+        let Some(agenda) = &self.agenda else {
+            return desired.apps().iter().collect();
+        };
+        let due = agenda.iter().filter(|(_, at)| **at <= self.now);
+        due.filter_map(|(name, _)| desired.apps().get_key_value(name))
+            .collect()
+    }
+
     pub(super) fn in_contact(&self, node: NodeId) -> bool {
         self.contacts
             .get(&node)
@@ -76,8 +92,7 @@ pub(super) struct Plan {
     pub(super) shortages: Shortages,
     /// When to plan again even if nothing changes.
     pub(super) wake_at: Option<Millis>,
-    /// The apps whose replicas need nothing until the app or a node changes.
-    pub(super) settled: BTreeSet<Name>,
+    pub(super) agenda: Agenda,
 }
 
 /// A plan in the making.
@@ -96,6 +111,8 @@ pub(super) struct Planner<'a> {
     pub(super) launch_budget: usize,
     /// Why work of the current app fits nowhere.
     pub(super) pending: Vec<String>,
+    /// The next deadline of the current app.
+    wake_at: Option<Millis>,
 }
 
 impl Planner<'_> {
@@ -108,7 +125,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn wake(&mut self, at: Millis) {
-        self.plan.wake_at = Some(self.plan.wake_at.map_or(at, |before| before.min(at)));
+        self.wake_at = Some(self.wake_at.map_or(at, |before| before.min(at)));
     }
 
     pub(super) fn note_pending(
@@ -153,21 +170,23 @@ impl Planner<'_> {
     fn plan_app(&mut self, name: &Name, app: &App) {
         let size = |plan: &Plan| plan.commands.len() + plan.launches.len() + plan.alarms.len();
         let before = size(&self.plan);
-        if self.observed.settled.contains(name) {
-            self.plan.settled.insert(name.clone());
-        } else if !super::data::is_about_to_fail(self.observed, app) {
+        if !super::data::is_about_to_fail(self.observed, app) {
             self.plan_instances(name, app);
-            if size(&self.plan) == before
-                && self.pending.is_empty()
-                && app.rollout.is_none()
-                && app.live.len() == app.serving.active.len()
-            {
-                self.plan.settled.insert(name.clone());
-            }
         }
         super::data::plan(self, name, app);
         self.plan_jobs(name, app);
         queues::plan(self, name, app);
+        let is_settled = size(&self.plan) == before
+            && self.pending.is_empty()
+            && app.pending.is_none()
+            && app.rollout.is_none()
+            && app.live.len() == app.serving.active.len()
+            && super::data::is_settled(self, app);
+        let wake_at = self.wake_at.take();
+        self.plan.wake_at = self.plan.wake_at.into_iter().chain(wake_at).min();
+        if let Some(at) = if is_settled { wake_at } else { Some(ALWAYS) } {
+            self.plan.agenda.insert(name.clone(), at);
+        }
         let mut text = std::mem::take(&mut self.pending).join("; ");
         // The recorded reason is cut too, and would never equal a longer one.
         text.truncate(text.floor_char_boundary(instances::REASON_BYTES_MAX));
@@ -314,7 +333,14 @@ impl Planner<'_> {
 }
 
 pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
-    let launching = desired.apps().values().filter(|app| {
+    let due = observed.due(desired);
+    let waiting = observed
+        .agenda
+        .iter()
+        .flatten()
+        .filter(|(_, at)| **at > observed.now);
+    let agenda = Agenda::from_iter(waiting.map(|(name, at)| (name.clone(), *at)));
+    let launching = due.iter().map(|(_, app)| app).filter(|app| {
         app.rollout
             .as_ref()
             .is_some_and(|(_, rollout)| rollout.is_launching())
@@ -323,21 +349,26 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
         row.state == State::Starting && observed.now.since(row.placed_at) < LAUNCH_COUNTED_MS
     });
     let mut planner = Planner {
-        plan: Plan::default(),
+        plan: Plan {
+            wake_at: agenda.values().min().copied(),
+            agenda,
+            ..Plan::default()
+        },
         placer: Placer::new(desired, observed),
         observed,
         can_batch: desired.feature_level >= SCALING_FEATURE_LEVEL,
         can_revert: desired.feature_level >= data::DIRECTORIES_FEATURE_LEVEL,
-        evacuating: desired
-            .apps()
-            .values()
+        evacuating: due
+            .iter()
+            .map(|(_, app)| app)
             .filter(|app| app.backups.holds_app())
             .filter_map(|app| app.home())
             .collect(),
         launch_budget: LAUNCH_MAX.saturating_sub(starting.count()),
         pending: Vec::new(),
+        wake_at: None,
     };
-    for (name, app) in desired.apps() {
+    for (name, app) in due {
         planner.plan_app(name, app);
     }
     planner.plan

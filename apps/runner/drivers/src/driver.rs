@@ -47,11 +47,6 @@ pub trait Driver: Send + Sync + 'static {
         Box::pin(async {})
     }
 
-    /// Does periodic cleanup, such as log rotation.
-    fn maintain(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {})
-    }
-
     /// Starts an instance unless it was started before, and returns its status.
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>>;
 

@@ -113,11 +113,16 @@ impl Registry {
         pending::<()>().await;
     }
 
-    pub async fn maintain(&self) {
+    pub async fn rotate_logs(&self) {
         self.recover().await;
-        for driver in &self.drivers {
-            driver.maintain().await;
-        }
+        let has_output = |index: usize| self.drivers[index].capabilities().program != ProgramKind::Site;
+        let ids = Vec::from_iter(
+            self.owners()
+                .iter()
+                .filter(|(_, index)| has_output(**index))
+                .map(|(id, _)| id.clone()),
+        );
+        local::rotate_logs(&self.directory, ids).await;
     }
 
     pub async fn start(&self, order: Order) -> Result<Status, DriverError> {
@@ -170,7 +175,8 @@ impl Registry {
     pub async fn instances(&self) -> Vec<InstanceId> {
         self.recover().await;
         let mut all = self.discover().await;
-        all.extend(instances_in(&self.directory));
+        let directory = self.directory.clone();
+        all.extend(local::blocking(move || instances_in(&directory)).await);
         all.into_iter().collect()
     }
 

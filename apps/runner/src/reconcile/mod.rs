@@ -19,10 +19,10 @@ use crate::{AssignedApp, Assignment, InFlight, InstanceRecord, Link, Receipt, Re
 use futures::StreamExt;
 use onward_node::{CallError, Tasks, differences};
 use onward_runner_drivers::{InstanceId, ProgramKind, Registry, Status};
-use onward_statemachine::deployments;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::State;
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
+use onward_statemachine::{Revision, deployments};
 use plan::{Action, Observed};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -30,10 +30,14 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const NAME: &str = "rollouts";
-/// The maximum time between two passes over all apps. The passes in between cover only busy apps and those that have changed.
+/// The maximum time between two passes. Most passes cover only the apps that are busy, have changed or have had an exit.
 const TICK: Duration = Duration::from_millis(500);
-/// How often the machine is searched for stray instances.
+/// A pass over all apps catches missed exits. Each app lengthens the time between these, so that their cost does not grow.
+const CHECK_INTERVAL_PER_APP: Duration = Duration::from_millis(10);
+/// How often the machine is searched for stray instances while deployments change.
 const SEARCH_INTERVAL: Duration = Duration::from_secs(10);
+/// As [`CHECK_INTERVAL_PER_APP`], for the searches while nothing changes.
+const SEARCH_INTERVAL_PER_APP: Duration = Duration::from_millis(200);
 /// How long a search waits for the servers to confirm its findings.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the data directories are checked.
@@ -69,12 +73,19 @@ fn only_changed(
     })
 }
 
+fn is_search_due(last: Option<(Instant, Revision)>, assignment: &Assignment) -> bool {
+    let idle_interval = SEARCH_INTERVAL_PER_APP * assignment.apps.len() as u32;
+    last.is_none_or(|(at, revision)| {
+        at.elapsed() >= SEARCH_INTERVAL && (revision != assignment.revision || at.elapsed() >= idle_interval)
+    })
+}
+
 impl Reconciler {
     pub(crate) async fn run(self: &Arc<Self>, tasks: &Tasks) {
         let task = tasks.add(NAME, Vec::new());
         let mut actions = InFlight::default();
         let mut exits = self.drivers.exits();
-        let mut search_at = Instant::now();
+        let mut last_search = None;
         let mut check_data_at = Instant::now();
         let mut check_all_at = Instant::now();
         let (mut known, mut busy) = (Arc::default(), BTreeSet::new());
@@ -82,11 +93,12 @@ impl Reconciler {
             let mut observed = Observed::default();
             let offline = self.orders.offline.as_ref();
             observed.is_cut_off = offline.is_some_and(|offline| *offline.is_cut_off.get());
-            if Instant::now() >= search_at
+            let before_search = self.link.assignment();
+            if is_search_due(last_search, &before_search)
                 && !observed.is_cut_off
                 && let Some(found) = self.search().await
             {
-                search_at = Instant::now() + SEARCH_INTERVAL;
+                last_search = Some((Instant::now(), before_search.revision));
                 observed.found = found;
             }
             let mut assignment = self.link.assignment();
@@ -97,7 +109,8 @@ impl Reconciler {
             observed.offer = self.offer(&assignment);
             let before = std::mem::replace(&mut known, Arc::clone(&assignment.apps));
             if Instant::now() >= check_all_at {
-                check_all_at = Instant::now() + TICK;
+                check_all_at =
+                    Instant::now() + TICK.max(CHECK_INTERVAL_PER_APP * assignment.apps.len() as u32);
             } else {
                 assignment = only_changed(&assignment, &before, busy);
             }

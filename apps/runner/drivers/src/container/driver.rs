@@ -41,10 +41,6 @@ impl Driver for ContainerDriver {
         })
     }
 
-    fn maintain(&self) -> BoxFuture<'_, ()> {
-        Box::pin(local::rotate_logs(&self.shared.folder, self.known()))
-    }
-
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>> {
         Box::pin(async move {
             let Program::Image(contained) = &order.program else {

@@ -53,10 +53,6 @@ impl Driver for KubernetesDriver {
         })
     }
 
-    fn maintain(&self) -> BoxFuture<'_, ()> {
-        Box::pin(local::rotate_logs(&self.0.config.directory, self.known()))
-    }
-
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>> {
         Box::pin(async move {
             let Program::Image(contained) = &order.program else {

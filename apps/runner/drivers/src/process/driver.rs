@@ -34,10 +34,6 @@ impl Driver for ProcessDriver {
         })
     }
 
-    fn maintain(&self) -> BoxFuture<'_, ()> {
-        Box::pin(local::rotate_logs(&self.folder, self.on_disk()))
-    }
-
     fn start(&self, order: Order) -> BoxFuture<'_, Result<Status, DriverError>> {
         Box::pin(async move {
             let Program::Tree {

@@ -404,7 +404,7 @@ impl ProcessDriver {
 
     fn adopt(&self) {
         let mut adopted = Vec::new();
-        for id in self.on_disk() {
+        for id in on_disk(&self.folder) {
             if let Status::Running(handle) = self.current_status(&id) {
                 self.tracker.started(&id);
                 adopted.push(handle);
@@ -424,21 +424,10 @@ impl ProcessDriver {
         }
     }
 
-    /// The instances whose directory has files of this driver. The tree is copied before the record is written.
-    fn on_disk(&self) -> Vec<InstanceId> {
-        let mut ids = instances_in(&self.folder);
-        ids.retain(|id| {
-            ["handle.json", "app", "app.new"]
-                .iter()
-                .any(|name| self.home(id).join(name).exists())
-        });
-        ids
-    }
-
     async fn known(&self) -> Vec<InstanceId> {
         let prefix = format!("{MARK}={}", self.scope);
-        let marked = local::blocking(move || processes::marked(&prefix)).await;
-        let mut ids = self.on_disk();
+        let folder = self.folder.clone();
+        let (marked, mut ids) = local::blocking(move || (processes::marked(&prefix), on_disk(&folder))).await;
         ids.extend(marked.iter().filter_map(|found| InstanceId::parse(&found.value)));
         ids.sort();
         ids.dedup();
@@ -448,6 +437,17 @@ impl ProcessDriver {
     fn log_file(&self, id: &InstanceId) -> PathBuf {
         local::log_file(&self.folder, id)
     }
+}
+
+/// The instances whose directory has files of this driver. The tree is copied before the record is written.
+fn on_disk(folder: &Path) -> Vec<InstanceId> {
+    let mut ids = instances_in(folder);
+    ids.retain(|id| {
+        ["handle.json", "app", "app.new"]
+            .iter()
+            .any(|name| id.home(folder).join(name).exists())
+    });
+    ids
 }
 
 /// Every living process of the instance with this mark.

@@ -3,7 +3,7 @@
 mod scenarios;
 
 use super::super::plan::{Observed, Plan, plan};
-use super::super::still_settled;
+use super::super::updated_agenda;
 use crate::snapshot::Snapshot;
 use onward_runner::{AssignedApp, AssignedStep};
 use onward_statemachine::apply::apply_envelope;
@@ -35,7 +35,7 @@ struct Site {
     snapshot: Snapshot,
     cursor: Cursor,
     lost: BTreeSet<NodeId>,
-    last: Option<(Snapshot, Observed, BTreeSet<Name>)>,
+    last: Option<(Snapshot, Observed, super::super::Agenda)>,
     /// The share of the proposals that are lost, and of the replicas that fail.
     faults: f64,
     log: Vec<String>,
@@ -162,12 +162,13 @@ impl Site {
         };
         let desired = &self.snapshot.desired;
         let full = plan(desired, &observed);
-        if let Some((snapshot, before, settled)) = self.last.take() {
-            observed.settled = still_settled(settled, (&snapshot.desired, &before), (desired, &observed));
+        if let Some((snapshot, before, agenda)) = self.last.take() {
+            observed.agenda = updated_agenda(agenda, (&snapshot.desired, &before), (desired, &observed));
         }
         let plan = plan(desired, &observed);
         assert_eq!((&plan.commands, &plan.launches), (&full.commands, &full.launches));
-        self.last = Some((self.snapshot.clone(), observed, plan.settled.clone()));
+        assert_eq!(plan.agenda, full.agenda);
+        self.last = Some((self.snapshot.clone(), observed, plan.agenda.clone()));
         plan
     }
 
