@@ -3,6 +3,7 @@
 use crate::deployments::apps::condition;
 use crate::deployments::{data as data_alarms, jobs};
 use crate::server::census::AppEntry;
+use onward_formats::reason::without_output;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::{self, App, Name, Rules};
 use onward_statemachine::deployments::changes::Changes;
@@ -64,7 +65,7 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
         .alarms
         .extend(data_alarms::stray_data(view, app, &directories)?);
     if let Some((_, reason)) = data::backups(view, app)?.failure {
-        let reason = first_line(reason.split("; its last output").next().unwrap_or_default());
+        let reason = first_line(without_output(&reason));
         entry.alarms.push(AppAlarm::BackupFailed {
             app: app.clone(),
             reason,

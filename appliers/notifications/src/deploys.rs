@@ -1,5 +1,6 @@
 //! Finds the failed deploys that the channels have not been told about.
 
+use onward_formats::reason::without_output;
 use onward_statemachine::alarms::{self, Alarm, Severity};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::builds;
@@ -64,10 +65,7 @@ fn describe(view: &dyn View, app: &Name, number: RolloutNumber, rollout: &Rollou
     }
     // The app's output may contain secrets, and notifications leave the site.
     let reason = reword_reason(rollout.reason.as_deref().unwrap_or_default());
-    let reason = reason
-        .split("; its last output")
-        .next()
-        .and_then(|brief| brief.lines().next());
+    let reason = without_output(&reason).lines().next();
     Ok(Alarm {
         id: format!("app/{app}:{}", alarms::DEPLOY_PROBLEM),
         topic: "apps".to_owned(),

@@ -10,7 +10,7 @@ use onward_node::{CallError, Files, Live};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
 use onward_runner_host::data::Content;
 use onward_runner_host::limits::check_depth;
-use onward_runner_host::logs::quoted;
+use onward_runner_host::logs::{quoted, with_block};
 use onward_runner_host::snapshot;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Spec};
@@ -173,12 +173,8 @@ impl Backups {
             let output = ran.map_err(|failure| format!("`backup.run` failed: {}", failure.reason))?;
             // The leftovers of an earlier run, which may have failed, are not a new backup.
             if changed_at().await? <= earlier {
-                let output = output
-                    .map(|lines| format!("; its last output:\n{lines}"))
-                    .unwrap_or_default();
-                return Err(format!(
-                    "`backup.run` did not write any non-empty files to $DATA_DIR/{DUMP}{output}"
-                ));
+                let how = format!("`backup.run` did not write any non-empty files to $DATA_DIR/{DUMP}");
+                return Err(output.map_or(how.clone(), |lines| with_block(&how, &lines)));
             }
         }
         let is_dump = command.is_some() || self.data.store.has_dump(app);

@@ -8,6 +8,7 @@ use clap::Args;
 use onward_api_client::client::{Client, Consistency, Paging, WhichLogs};
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
+use onward_formats::reason::with_block;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -357,7 +358,7 @@ async fn ended(session: &mut Session<'_>, rollout: &Stamped<Rollout>, elapsed: D
         };
         let output = quoted(why, "    ");
         if !output.is_empty() {
-            told.push_str(&format!("; its last output:\n{output}"));
+            told = with_block(&told, &output);
         }
         if let Some(next) = what_next(&session.client, &rollout.value).await {
             told.push_str(&format!("\n{next}"));

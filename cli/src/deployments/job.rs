@@ -7,6 +7,7 @@ use clap::Args;
 use onward_api_client::client::WhichLogs;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::jobs::{Job, Run};
+use onward_formats::reason::without_output;
 
 commands! {
     /// Commands on jobs.
@@ -131,7 +132,7 @@ async fn run_now(session: &mut Session<'_>, arguments: RunNow) -> Result {
         _ => {
             let reason = ended.reason.unwrap_or_default();
             // The job's output was just printed.
-            let how = reason.split("; its last output:").next().unwrap_or_default();
+            let how = without_output(&reason);
             Err(Failure::Refused(format!("run {run} failed: {how}")))
         }
     }

@@ -2,13 +2,11 @@
 
 use crate::shell::{Cell, Table, exact, printable};
 use onward_api_client::wire::rollouts::Failure;
-
-/// The marker before the output that a reason quotes.
-const QUOTE: &str = "; its last output:\n";
+use onward_formats::reason::{split_block, with_block};
 
 /// A reason in one line: quoted output of several lines is omitted.
 pub(crate) fn brief(reason: &str) -> String {
-    let told = reason.split(QUOTE).next().unwrap_or_default();
+    let told = split_block(reason).map_or(reason, |(how, _)| how);
     let mut lines = told.lines().map(str::trim).filter(|line| !line.is_empty());
     let first = lines.next().unwrap_or_default();
     match lines.next() {
@@ -19,7 +17,7 @@ pub(crate) fn brief(reason: &str) -> String {
 
 /// The output that [`brief`] omits from a reason, each line prefixed with `indent`.
 pub(crate) fn quoted(reason: &str, indent: &str) -> String {
-    let rest = match reason.split_once(QUOTE) {
+    let rest = match split_block(reason) {
         Some((_, output)) => output,
         None => reason.trim().split_once('\n').map_or("", |(_, rest)| rest),
     };
@@ -36,7 +34,7 @@ pub(crate) fn with_quoted(reason: &str) -> String {
     if output.is_empty() {
         return summary;
     }
-    format!("{summary}{QUOTE}{output}")
+    with_block(&summary, &output)
 }
 
 /// Failures as rows, each with the output that it quotes below it; once, where several in a row quote the same.

@@ -1,5 +1,7 @@
-//! File formats shared by the server and the client: backups, `.env` files and PEM files. This crate performs no I/O.
+//! File formats shared by the server and the client: backups, `.env` files, PEM files and failure reasons.
+//! This crate performs no I/O.
 
 pub mod backup;
 pub mod dotenv;
 pub mod pem;
+pub mod reason;

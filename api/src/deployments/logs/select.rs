@@ -1,6 +1,7 @@
 //! Selects the instances or builds whose output a request means.
 
 use crate::deployments::instances::convert::worker;
+use onward_formats::reason::without_output;
 use onward_node::Output;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{self, Kind, Ordinal, Step};
@@ -61,8 +62,7 @@ pub(super) struct Source {
 
 /// The reason of an ending, without the output that it quotes.
 fn in_short(reason: &str) -> String {
-    let short = reason.split("; its last output:").next();
-    short.unwrap_or_default().to_owned()
+    without_output(reason).to_owned()
 }
 
 /// Whether the process of an instance was started. One that exits immediately is reported only by the reason of its end.

@@ -9,6 +9,9 @@ mod times;
 
 pub use times::{MARK_INTERVAL, Marking, begin, mark};
 
+pub use onward_formats::reason::{with_block, without_output};
+
+use onward_formats::reason;
 use onward_node::{LogPosition, Piece, Start};
 use std::fs::File;
 use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
@@ -226,14 +229,8 @@ pub fn with_output(how: &str, log: &Path) -> String {
 pub fn with_tail(how: &str, tail: &[u8]) -> String {
     match last_lines(tail) {
         None => how.to_owned(),
-        Some(lines) if lines.contains('\n') => format!("{how}; its last output:\n{lines}"),
-        Some(line) => format!("{how}; its last output: {line}"),
+        Some(lines) => reason::with_output(how, &lines),
     }
-}
-
-/// The text that was passed to [`with_output`].
-pub fn without_output(reason: &str) -> &str {
-    reason.split("; its last output:").next().unwrap_or(reason)
 }
 
 /// The last non-blank lines of an output, as far as they fit, without terminal control codes.
