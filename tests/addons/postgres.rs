@@ -4,7 +4,7 @@ use super::hooks::site_postgres;
 use crate::pushes::{Clone, is_gone};
 use crate::running::{home, json, told};
 use crate::support::secure::open_folder;
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, Process, eventually, onward};
 use std::os::unix::fs::PermissionsExt;
 
 pub fn sql(cluster: &Cluster, app: &str, statement: &str) -> String {
@@ -64,7 +64,7 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
     sql(&cluster, "shop", "DELETE FROM orders");
     let damaged = cluster.file("damaged.sql", "DROP TABLE orders; SELEC");
     let refusal = cluster.refusal(&["addon", "import", "shop", "postgres", &damaged, "--yes"]);
-    assert!(!refusal.contains("may be incomplete"), "{refusal}");
+    assert!(refusal.contains("nothing was changed"), "{refusal}");
     assert_eq!(sql(&cluster, "shop", "SELECT count(*) FROM orders"), "0");
     told(&cluster, &format!("addon import shop postgres {dump} --yes"));
 
@@ -342,4 +342,29 @@ fn an_addon_that_cannot_be_created_names_the_cause() {
     let keyless = Cluster::start(1);
     let refusal = keyless.refusal(&["addon", "add", "shop", "postgres"]);
     assert!(refusal.contains("onward secure"), "{refusal}");
+}
+
+#[test]
+fn an_import_finishes_without_its_client() {
+    let cluster = Cluster::start_with_keys(1);
+    told(&cluster, "addon add shop postgres");
+    let dump =
+        "SELECT pg_sleep(1);\nCREATE TABLE orders AS SELECT 7 AS id;\n-- PostgreSQL database dump complete\n";
+    let dump = cluster.file("shop.sql", dump);
+    let mut client = onward(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
+    let client = Process::of(
+        client
+            .env("ONWARD_SERVER", cluster.servers())
+            .spawn()
+            .expect("the CLI starts"),
+    );
+    let backups = || json(&cluster, "addon backups shop postgres");
+    eventually("the import is requested", || {
+        let listed = backups();
+        listed["restoring"].is_object() || listed["last_import"].is_object()
+    });
+    client.kill();
+    eventually("the import ends", || backups()["last_import"]["loaded"] == true);
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "7");
+    assert!(backups()["undo_backup"].is_u64());
 }

@@ -91,7 +91,7 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     let name = &service.app;
     let backups = data::backups(view, name)?;
     let directories = data::directories(view, name)?;
-    if backups.restoring.is_some() || matches!(directories.operation, Some(data::Operation::Load { .. })) {
+    if backups.restoring.is_some() || directories.load().is_some() {
         return Ok(("restoring", None));
     }
     let failure = backups.failure.map(|(_, reason)| reason);

@@ -11,7 +11,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{BODY_INVALID, Coded, NOT_FOUND, Problem};
 use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
-use crate::wire::app_data::{Backup, Backups, Import, Move, Restore, RestoreStep, Restoring};
+use crate::wire::app_data::{Backup, Backups, Import, Imported, Move, Restore, RestoreStep, Restoring};
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
@@ -28,12 +28,12 @@ fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Resto
         Operation::Switch { .. } => RestoreStep::Switching,
         Operation::Trial { .. } => RestoreStep::Checking,
         Operation::Revert { .. } => RestoreStep::Reverting,
-        Operation::Load { saved: None, .. } => RestoreStep::Saving,
-        Operation::Load { .. } => RestoreStep::Loading,
+        Operation::Load(load) if load.step == data::LoadStep::Saving => RestoreStep::Saving,
+        Operation::Load(_) => RestoreStep::Loading,
     });
-    if let Some(&Operation::Load { backup, .. }) = operation {
+    if let Some(Operation::Load(load)) = operation {
         return Some(Restoring {
-            backup: Some(backup),
+            backup: load.backup(),
             node: None,
             loaded: false,
             step,
@@ -70,6 +70,12 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
         restoring: restoring(&row, operation),
         awaits_start: row.restoring.is_none() && matches!(operation, Some(Operation::Trial { .. })),
         failure: row.failure.map(|(_, reason)| reason),
+        last_import: directories.last_import.as_ref().map(|it| Imported {
+            revision: it.since.0,
+            loaded: it.outcome == data::LoadOutcome::Loaded,
+            unchanged: it.outcome == data::LoadOutcome::Rejected,
+            details: it.details.clone(),
+        }),
         can_undo,
         undo_backup,
     }

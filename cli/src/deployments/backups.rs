@@ -310,9 +310,8 @@ fn step(backups: &Backups) -> Option<String> {
         (Some(backup), _) if restoring.step == Some(RestoreStep::Loading) => {
             format!("loading backup {backup}")
         }
-        (Some(_), _) if restoring.step == Some(RestoreStep::Saving) => {
-            "backing up the present data".to_owned()
-        }
+        _ if restoring.step == Some(RestoreStep::Loading) => "loading the dump".to_owned(),
+        (_, None) if restoring.step == Some(RestoreStep::Saving) => "backing up the present data".to_owned(),
         (None, _) => "stopping the app and copying its data".to_owned(),
         (_, None) => "stopping the app and selecting a node".to_owned(),
         (Some(backup), Some(node)) => {
@@ -334,7 +333,7 @@ async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stam
 }
 
 /// Prints each step until the operation has ended. It continues without this command.
-async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
+pub(super) async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
     let client = session
         .client
         .clone()

@@ -117,7 +117,7 @@ declare! {
     APP_DATA_RESTORE = POST "/v1/apps/{app}/data/restore";
     APP_DATA_MOVE = POST "/v1/apps/{app}/data/move";
     APP_DATA_UNDO = POST "/v1/apps/{app}/data/undo";
-    APP_DATA_CHECKPOINT = POST "/v1/apps/{app}/data/checkpoint";
+    APP_DATA_LOAD = POST "/v1/apps/{app}/data/load";
     APP_DATA_ACKNOWLEDGE = POST "/v1/apps/{app}/data/acknowledge";
     APP_DATA_COPIES = GET "/v1/apps/{app}/data/copies";
     APP_DATA_COPY_USE = POST "/v1/apps/{app}/data/copies/{copy}/use";

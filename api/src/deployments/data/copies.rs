@@ -9,7 +9,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{Coded, PATH_INVALID, Problem};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
-use crate::wire::app_data::{Checkpoint, CheckpointStep, Copies, DataCopy};
+use crate::wire::app_data::{Copies, DataCopy, LoadDump};
 use futures::future::join_all;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
@@ -34,8 +34,8 @@ endpoints! {
     APP_DATA_COPY_DELETE => delete, Named(Write, App), writes, done;
     /// Undo the last restore of an app's data, or cancel the one in progress
     APP_DATA_UNDO => undo, Named(Write, App), writes, done;
-    /// Keep a backup of data that the caller has overwritten, as the target of an undo
-    APP_DATA_CHECKPOINT => checkpoint, Named(Write, App), writes, body<Checkpoint>, done;
+    /// Replace an add-on's data with a dump that is in the replica of its service app
+    APP_DATA_LOAD => load, Named(Write, App), writes, body<LoadDump>, done;
     /// End the alarms about an app's data that need no repair
     APP_DATA_ACKNOWLEDGE => acknowledge, Named(Write, App), writes, done;
 }
@@ -203,16 +203,15 @@ async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
         .answer()
 }
 
-async fn checkpoint(
+async fn load(
     app: App,
     Path(name): Path<String>,
     call: Call,
-    Json(Checkpoint { backup, step }): Json<Checkpoint>,
+    Json(LoadDump { path, no_backup }): Json<LoadDump>,
 ) -> Answer {
-    let command = match step {
-        CheckpointStep::Prepare => DirectoryCommand::PrepareCheckpoint,
-        CheckpointStep::Set => DirectoryCommand::Checkpoint { backup },
-        CheckpointStep::Withdraw => DirectoryCommand::WithdrawCheckpoint { backup },
+    let command = DirectoryCommand::Import {
+        path,
+        saves: !no_backup,
     };
     app.propose(call, command.on(&Name(name))).await?.answer()
 }

@@ -102,9 +102,8 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
                 reason = Some(why);
                 ("reverting", None)
             }
-            Operation::Load {
-                backup, is_started, ..
-            } => (if is_started { "loading" } else { "saving" }, Some(backup)),
+            Operation::Load(load) if load.step == data::LoadStep::Started => ("loading", load.backup()),
+            Operation::Load(load) => ("saving", load.backup()),
         },
         DirectoryEvent::Abandoned => ("abandoned", None),
         DirectoryEvent::Committed { failover: None, .. } => ("committed", None),
@@ -134,9 +133,12 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::Acknowledged { .. } => ("acknowledged", None),
         DirectoryEvent::Emptied(emptied) => ("directory_emptied", emptied.backup),
         DirectoryEvent::BackupRejected { backup } => ("rejected", Some(backup)),
-        DirectoryEvent::CheckpointPrepared => ("checkpoint_prepared", None),
-        DirectoryEvent::Checkpointed { backup } => ("checkpoint_set", backup),
-        DirectoryEvent::CheckpointWithdrawn => ("checkpoint_withdrawn", None),
+        DirectoryEvent::Overwritten { backup } => ("overwritten", backup),
+        DirectoryEvent::ImportEnded(imported) => match imported.outcome {
+            data::LoadOutcome::Loaded => ("imported", None),
+            data::LoadOutcome::Rejected => ("import_rejected", None),
+            data::LoadOutcome::Failed => ("import_failed", None),
+        },
         DirectoryEvent::EvacuationRequested => ("move_requested", None),
         DirectoryEvent::AbsenceSet { absence: Some(_) } => ("node_left", None),
         DirectoryEvent::AbsenceSet { absence: None } => ("node_returned", None),

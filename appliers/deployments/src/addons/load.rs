@@ -1,14 +1,17 @@
-//! Restores a backup into a database on an external server, at most once.
+//! Loads a dump into a running database, at most once.
 //!
-//! The database has no directory to switch back to. Its present data is backed up before, and the hook is expected to fail without
-//! changing anything. If it reports that it could not, that backup is loaded instead.
+//! The hook is expected to fail without changing anything. If it reports that it has left an external database incomplete, the
+//! backup from before is loaded instead.
 
-use super::operations::{Operations, propose};
+use super::operations::{HookExit, Operations, propose};
 use onward_node::applier::Pass;
 use onward_node::{CallError, CommandInput, Input};
 use onward_runner_host::snapshot;
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{self, DirectoryCommand, Operation};
+use onward_statemachine::deployments::data::{
+    self, DirectoryCommand, Load, LoadOutcome, LoadSource, LoadStep,
+};
 use std::fs::File;
 use std::io::{self, Seek};
 use std::path::Path;
@@ -17,17 +20,37 @@ use tokio::io::AsyncReadExt;
 
 /// The exit status of a hook's `restore` that has failed after it changed the database.
 const INCOMPLETE: i32 = 70;
+/// The exit status of a `restore` that has changed nothing.
+const REJECTED: i32 = 65;
+/// Loads the uploaded file `$1`, which is deleted once it is closed.
+const IMPORT: &str = r#"[ -f "$1" ] || { echo 'the uploaded dump is gone; nothing was changed' >&2; exit 65; }
+exec <"$1"; rm -f -- "$1"; exec ./hook restore"#;
 const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 const CHUNK_BYTES: usize = 16 << 10;
 /// How often the result is proposed. If it is lost, the restore counts as interrupted.
 const REPORTS_MAX: usize = 6;
 
 /// The failure of a load whose outcome is unknown.
-pub(crate) fn interrupted(saved: u64) -> String {
+pub(crate) fn interrupted(load: &Load) -> String {
     format!(
-        "the restore was interrupted and is not retried; check the database, and if it is incomplete, restore backup \
-         {saved}, which has its previous data"
+        "the {} was interrupted and is not retried; {}",
+        noun(load),
+        way_back(load)
     )
+}
+
+fn noun(load: &Load) -> &'static str {
+    match load.source {
+        LoadSource::Backup(_) => "restore",
+        LoadSource::File(_) => "import",
+    }
+}
+
+fn way_back(load: &Load) -> String {
+    let advice = load.saved.map_or("import the dump again".to_owned(), |saved| {
+        format!("restore backup {saved}, which has its previous data")
+    });
+    format!("check the database, and if it is incomplete, {advice}")
 }
 
 /// Sends a file as a command's input. After a read error the input stays open, so that a part never passes for the whole.
@@ -44,26 +67,18 @@ pub(super) async fn send(file: Option<File>, input: &mut dyn CommandInput) -> io
 }
 
 impl Operations {
-    pub(super) async fn load(&self, pass: &Pass, app: &Name, saved: u64) -> Result<(), CallError> {
-        let operation = pass.read(|view| data::directories(view, app)).operation;
-        let Some(Operation::Load {
-            backup, is_started, ..
-        }) = operation
-        else {
+    pub(super) async fn load(&self, pass: &Pass, app: &Name, since: Revision) -> Result<(), CallError> {
+        let directories = pass.read(|view| data::directories(view, app));
+        let Some(load) = directories.load().filter(|it| it.since == since) else {
             return Ok(());
         };
-        let failure = if is_started {
-            Some(interrupted(saved))
-        } else {
-            match self.dump(pass, app, backup).await {
-                Ok(dump) => {
-                    propose(pass, DirectoryCommand::StartLoad { saved }.on(app)).await?;
-                    self.load_or_revert(pass, app, dump, saved).await.err()
-                }
-                Err(why) => Some(format!("{why}; nothing was changed")),
-            }
-        };
-        let finish = DirectoryCommand::FinishLoad { saved, failure }.on(app);
+        let (outcome, details) = self.load_once(pass, app, load).await?;
+        let finish = DirectoryCommand::FinishLoad {
+            since,
+            outcome,
+            details,
+        }
+        .on(app);
         for _ in 1..REPORTS_MAX {
             if propose(pass, finish.clone()).await.is_ok() {
                 return Ok(());
@@ -72,30 +87,68 @@ impl Operations {
         propose(pass, finish).await
     }
 
-    async fn load_or_revert(&self, pass: &Pass, app: &Name, dump: File, saved: u64) -> Result<(), String> {
-        let restore = async |dump| {
-            let ran = tokio::time::timeout(TIMEOUT, self.run_hook(pass, app, "restore", Some(dump))).await;
-            ran.ok().and_then(Result::ok).ok_or_else(|| interrupted(saved))
+    async fn load_once(
+        &self,
+        pass: &Pass,
+        app: &Name,
+        load: &Load,
+    ) -> Result<(LoadOutcome, String), CallError> {
+        if load.step == LoadStep::Started {
+            return Ok((LoadOutcome::Failed, interrupted(load)));
+        }
+        let (words, input) = match &load.source {
+            LoadSource::File(path) => (vec!["/bin/sh", "-c", IMPORT, "sh", path], None),
+            LoadSource::Backup(number) => match self.dump(pass, app, *number).await {
+                Ok(dump) => (vec!["./hook", "restore"], Some(dump)),
+                Err(why) => return Ok((LoadOutcome::Rejected, format!("{why}; nothing was changed"))),
+            },
         };
-        let exit = restore(dump).await?;
-        let outcome = match exit.status {
-            0 => return Ok(()),
-            INCOMPLETE => {
-                let reverted = async { restore(self.dump(pass, app, saved).await?).await };
-                if reverted.await.is_ok_and(|exit| exit.status == 0) {
-                    format!("the database was returned to its previous data from backup {saved}")
-                } else {
-                    format!("the database is incomplete; restore backup {saved}, which has its previous data")
-                }
+        propose(pass, DirectoryCommand::StartLoad { since: load.since }.on(app)).await?;
+        let Some(exit) = self.run_to_end(pass, app, &words, input).await else {
+            return Ok((LoadOutcome::Failed, interrupted(load)));
+        };
+        let (outcome, effect) = match (exit.status, load.saved) {
+            (0, _) => {
+                return Ok((
+                    LoadOutcome::Loaded,
+                    String::from_utf8_lossy(&exit.errors).into_owned(),
+                ));
             }
-            // A signal has ended the hook.
-            128.. => return Err(interrupted(saved)),
-            _ => format!("it is not retried, and backup {saved} has the data from before"),
+            (REJECTED, _) => (LoadOutcome::Rejected, "nothing was changed".to_owned()),
+            (INCOMPLETE, Some(saved)) if self.revert(pass, app, saved).await => (
+                LoadOutcome::Failed,
+                format!("the database was returned to its previous data from backup {saved}"),
+            ),
+            _ => (LoadOutcome::Failed, way_back(load)),
         };
-        Err(format!(
-            "the restore failed; {outcome}; the hook reported: {}",
+        let details = format!(
+            "the {} failed and is not retried; {effect}; the hook reported: {}",
+            noun(load),
             exit.describe()
-        ))
+        );
+        Ok((outcome, details))
+    }
+
+    /// `None` if the hook was interrupted.
+    async fn run_to_end(
+        &self,
+        pass: &Pass,
+        app: &Name,
+        words: &[&str],
+        input: Option<File>,
+    ) -> Option<HookExit> {
+        let ran = tokio::time::timeout(TIMEOUT, self.run_hook(pass, app, words, input)).await;
+        ran.ok()?.ok().filter(|exit| exit.status < 128)
+    }
+
+    async fn revert(&self, pass: &Pass, app: &Name, saved: u64) -> bool {
+        let Ok(dump) = self.dump(pass, app, saved).await else {
+            return false;
+        };
+        let exit = self
+            .run_to_end(pass, app, &["./hook", "restore"], Some(dump))
+            .await;
+        exit.is_some_and(|exit| exit.status == 0)
     }
 
     /// The dump in a backup, in an unnamed temporary file.

@@ -40,7 +40,7 @@ pub(crate) struct Operations {
 pub(super) struct HookExit {
     pub(super) status: i32,
     output: Vec<u8>,
-    errors: Vec<u8>,
+    pub(super) errors: Vec<u8>,
 }
 
 impl HookExit {
@@ -65,8 +65,8 @@ impl Operations {
         let Some(row) = pass.read(|view| addons::get(view, &task.id)) else {
             return Ok(());
         };
-        if let (&Action::Load { saved }, Some(service)) = (&task.action, &row.service) {
-            return self.load(&pass, &service.app, saved).await;
+        if let (&Action::Load(since), Some(service)) = (&task.action, &row.service) {
+            return self.load(&pass, &service.app, since).await;
         }
         let operation = Operation {
             node: &self,
@@ -105,7 +105,7 @@ impl Operations {
         &self,
         pass: &Pass,
         app: &apps::Name,
-        verb: &str,
+        words: &[&str],
         input: Option<std::fs::File>,
     ) -> Result<HookExit, String> {
         let found = pass.read(|view| {
@@ -124,7 +124,7 @@ impl Operations {
                 created,
             },
             app: app.clone(),
-            words: vec!["./hook".to_owned(), verb.to_owned()],
+            words: words.iter().map(|word| (*word).to_owned()).collect(),
             terminal: None,
         };
         let started = match self.remote(pass, active.node) {
@@ -452,7 +452,7 @@ impl Operation<'_> {
     async fn ensure_in_instance(&self, service: &Service) -> Result<String, String> {
         let exit = self
             .node
-            .run_hook(self.pass, &service.app, "ensure", None)
+            .run_hook(self.pass, &service.app, &["./hook", "ensure"], None)
             .await?;
         if exit.status != 0 {
             return Err(exit.describe());

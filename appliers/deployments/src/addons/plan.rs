@@ -33,8 +33,8 @@ struct Entry {
     has_password: bool,
     service_app: Option<ServiceApp>,
     data: Option<Data>,
-    /// The backup of an external database's present data, while a restore into it is due.
-    saved: Option<u64>,
+    /// The request for a load that is due.
+    load: Option<Revision>,
 }
 
 #[derive(Debug)]
@@ -132,18 +132,16 @@ impl Entry {
             has_password: false,
             service_app: None,
             data: None,
-            saved: None,
+            load: None,
         };
         if let Some(service) = &entry.row.service {
             entry.has_password =
                 secrets::get(view, &service.secret())?.is_some_and(|secret| !secret.sealed.is_empty());
             entry.service_app = ServiceApp::read(view, &service.app, entry.row.requested)?;
             entry.data = data::get(view, &service.app)?;
-            if let Some(data::Operation::Load { saved, .. }) =
-                data::directories(view, &service.app)?.operation
-            {
-                entry.saved = saved;
-            }
+            let directories = data::directories(view, &service.app)?;
+            let due = directories.load().filter(|it| it.step != data::LoadStep::Saving);
+            entry.load = due.map(|it| it.since);
         }
         Ok(entry)
     }
@@ -197,10 +195,8 @@ pub(super) enum Action {
     Ensure(Option<Revision>),
     /// Let the service app of an external server start on another node. It has no data of its own.
     ReleaseService,
-    /// Restore a backup into an external database, whose present data is in backup `saved`.
-    Load {
-        saved: u64,
-    },
+    /// Load the dump that was requested at this revision.
+    Load(Revision),
     Remove,
     /// Run `remove` on an external server.
     Drop,
@@ -215,7 +211,7 @@ impl fmt::Display for Task {
             Action::Remove | Action::Drop | Action::DeleteService | Action::DeleteData | Action::Forget => {
                 "removing"
             }
-            Action::Load { .. } => "restoring",
+            Action::Load(_) => "restoring",
             _ => "preparing",
         };
         write!(f, "{verb} {}", self.id)
@@ -250,8 +246,8 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
         return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
     }
     let active = entry.service_app.as_ref()?.active.as_ref()?;
-    if let Some(saved) = entry.saved {
-        return acts_for(active.node).then_some(Action::Load { saved });
+    if let Some(since) = entry.load {
+        return acts_for(active.node).then_some(Action::Load(since));
     }
     let is_ensured = entry.row.state
         == State::Ready {
@@ -303,7 +299,7 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
             .then(|| Action::ReportFailure(reason.clone()));
     }
     let is_stranded =
-        service.is_external() && entry.saved.is_none() && entry.data.as_ref()?.waiting_since.is_some();
+        service.is_external() && entry.load.is_none() && entry.data.as_ref()?.waiting_since.is_some();
     is_stranded.then_some(Action::ReleaseService)
 }
 
@@ -340,7 +336,7 @@ mod tests {
                 ..ServiceApp::default()
             }),
             data: None,
-            saved: None,
+            load: None,
         }
     }
 

@@ -5,14 +5,15 @@ use crate::state::App;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
-    self, Absence, BackupCommand, DirectoryCommand, Operation, Purpose, Restoring,
+    self, Absence, BackupCommand, DirectoryCommand, Load, LoadOutcome, LoadStep, Operation, Purpose,
+    Restoring,
 };
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Millis, NodeId, Revision};
 
 /// How long a failover that has failed waits for its next try, in ms.
 const AGAIN_MS: u64 = 60_000;
-/// How long a restore into an external database may wait for its hook, in ms. The app keeps writing meanwhile.
+/// How long a load may wait for its hook, in ms. The app keeps writing meanwhile.
 const LOAD_DELAY_MS_MAX: u64 = 60_000;
 
 pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
@@ -102,12 +103,7 @@ impl Step<'_, '_> {
         }
         match (&app.directories.operation, &app.backups.restoring) {
             (&Some(Operation::Trial { purpose, since, .. }), _) => self.trial(purpose, since),
-            (
-                &Some(Operation::Load {
-                    saved, is_started, ..
-                }),
-                _,
-            ) => self.load(saved?, is_started),
+            (Some(Operation::Load(load)), _) => self.load(load),
             (Some(Operation::Revert { .. }), Some(restoring)) => self.once_stopped(restoring),
             (operation, Some(restoring)) => self.restore(operation.as_ref(), restoring),
             (_, None) if self.home().is_none() => self.fail_over(),
@@ -207,22 +203,26 @@ impl Step<'_, '_> {
     }
 
     /// The add-on applier loads the dump. This only ends a load that it cannot finish.
-    fn load(&self, saved: u64, is_started: bool) -> Option<Command> {
+    fn load(&self, load: &Load) -> Option<Command> {
         let runs = self
             .app
             .serving
             .active
             .iter()
             .any(|it| self.observed.in_contact(it.node));
-        let waited_ms = self.observed.now.since(self.app.backups.get(saved)?.at);
-        let failure = if is_started {
-            (!runs).then(|| crate::addons::interrupted(saved))?
-        } else {
-            (!runs || waited_ms > LOAD_DELAY_MS_MAX)
-                .then(|| "the add-on's hook did not start; nothing was changed".to_owned())?
+        let since = load.since;
+        let command = match load.step {
+            LoadStep::Ready { at } if !runs || self.observed.now.since(at) > LOAD_DELAY_MS_MAX => {
+                DirectoryCommand::ExpireLoad { since }
+            }
+            LoadStep::Started if !runs => DirectoryCommand::FinishLoad {
+                since,
+                outcome: LoadOutcome::Failed,
+                details: crate::addons::interrupted(load),
+            },
+            _ => return None,
         };
-        let failure = Some(failure);
-        Some(DirectoryCommand::FinishLoad { saved, failure }.on(self.name))
+        Some(command.on(self.name))
     }
 
     fn fail_over(&self) -> Option<Command> {

@@ -1,22 +1,27 @@
 //! `onward addon export`, `import` and `copy`: dumps through the add-on's hook.
 
 use super::{Target, hook};
-use crate::deployments::{backup_files, backups};
+use crate::deployments::declare::is_too_old;
+use crate::deployments::reason::with_quoted;
+use crate::deployments::{backup_files, backups, exec};
 use crate::files::put;
-use crate::shell::{Failure, Result, Session, may_write, private_temporary_for, size};
+use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for, size};
 use clap::Args;
 use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};
-use onward_api_client::wire::app_data::CheckpointStep;
+use onward_api_client::wire::app_data::LoadDump;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::pin::pin;
 use tokio::io::AsyncReadExt;
 
 const CHUNK_BYTES: usize = 16 << 10;
-/// How a hook's message ends if it rejects a dump.
-const UNCHANGED: &str = "nothing was changed";
+/// Stores standard input in the replica and prints its path. An earlier upload that was never loaded is deleted.
+const UPLOAD: &str = r#"prefix=${TMPDIR:-/tmp}/onward-import
+rm -f "$prefix".*
+file=$(mktemp "$prefix.XXXXXXXXXX") || exit
+cat >"$file" || { rm -f "$file"; exit 1; }
+printf %s "$file""#;
 
 /// Arguments of `addon export`.
 #[derive(Debug, Args)]
@@ -205,131 +210,115 @@ async fn dump(session: &mut Session<'_>, target: &Target, mut file: Option<&mut 
     }
 }
 
-/// Backs up the data that an import is about to replace, and returns the backup's number.
-async fn save_present_data(session: &mut Session<'_>, target: &Target, service: &str) -> Result<Option<u64>> {
-    // A server that has only just started has not reported its directory yet.
-    if session.client.app_get(service).await?.value.data.is_none() {
-        return Ok(None);
-    }
-    let taken = backups::take(session, service).await.map_err(|failure| {
-        Failure::Refused(format!(
-            "cannot back up {target} before the import, so {UNCHANGED}: {failure}; to import anyway, pass `--no-backup`"
-        ))
-    })?;
-    let saved = taken.value.backups.first().map(|it| it.backup);
-    if let Some(saved) = saved {
-        let Target { app, kind } = target;
-        session.output.message(&format!(
-            "saved the present data as backup {saved}; to return to it after the import, run \
-             `onward addon restore {app} {kind} {saved}`"
-        ));
-    }
-    Ok(saved)
-}
-
-/// Makes a backup the target of `addon restore --undo`, and protects it from retention. This precedes the import, which
-/// may complete even if this process is killed.
-async fn checkpoint(session: &mut Session<'_>, service: &str, saved: Option<u64>) {
-    // A cluster below feature level 12 refuses this.
-    let recorded = session
-        .client
-        .app_data_checkpoint(service, CheckpointStep::Set, saved)
-        .await;
-    if let (Err(error), Some(saved)) = (recorded, saved) {
-        session.output.message(&format!(
-            "warning: later backups may replace backup {saved}: {error}"
-        ));
-    }
-}
-
-/// Replaces an add-on's data with a dump, and returns the number of bytes sent.
+/// Replaces an add-on's data with a dump, and returns the number of bytes sent. Only the upload depends on this process.
 async fn restore(
     session: &mut Session<'_>,
     target: &Target,
     source: File,
     options: &ReplaceOptions,
 ) -> Result<u64> {
-    const INCOMPLETE: &str = "the add-on's data may be incomplete";
     let service = target.running_service_app(session).await?;
-    // `checkpoint` warns if the cluster refuses checkpoints.
-    let prepared = session
-        .client
-        .app_data_checkpoint(&service, CheckpointStep::Prepare, None)
-        .await;
-    let saved = if options.no_backup {
-        None
-    } else {
-        save_present_data(session, target, &service).await?
-    };
-    checkpoint(session, &service, saved).await;
     session.output.message(&format!("importing into {target}"));
-    let which = WhichInstance::default();
-    let (mut input, mut command) = session
-        .client
-        .app_exec(&service, &which, hook("restore"), None)
-        .await?;
-    let mut bytes = 0;
-    let mut is_unchanged = false;
-    let status = {
-        let mut sending = pin!(send(source, &mut input, &mut bytes));
-        // A hook whose output is not read stops reading its input.
-        let mut receiving = pin!(async {
-            loop {
-                match command.next().await {
-                    Ok(CommandOutput::Output(chunk) | CommandOutput::Errors(chunk)) => {
-                        session.output.error_bytes(&chunk);
-                        is_unchanged = chunk.trim_ascii_end().ends_with(UNCHANGED.as_bytes());
-                    }
-                    Ok(CommandOutput::Exited(status)) => return Ok(status),
-                    Err(error) => return Err(Failure::Unknown(format!("{error}; {INCOMPLETE}"))),
-                }
-            }
-        });
-        tokio::select! {
-            status = &mut receiving => status,
-            sent = &mut sending => match sent {
-                Ok(()) => receiving.await,
-                Err(error) => Err(Failure::Unknown(format!("cannot read the dump: {error}; {INCOMPLETE}"))),
-            }
+    let (path, bytes) = upload(session, &service, source).await.map_err(|failure| {
+        Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed"))
+    })?;
+    let mut dump = LoadDump::default();
+    dump.path = path;
+    dump.no_backup = options.no_backup;
+    let requested = match session.client.app_data_load(&service, &dump).await {
+        Err(error) if is_too_old(&error) => {
+            return load_directly(session, &service, dump).await.map(|()| bytes);
+        }
+        requested => requested?.revision,
+    };
+    let after = backups::wait(session, &service, requested).await?.value;
+    let imported = match after.last_import {
+        Some(imported) if imported.revision == requested => imported,
+        Some(later) if later.revision > requested => {
+            return Err(Failure::Unknown(format!(
+                "another import into {target} has followed this one"
+            )));
+        }
+        _ => {
+            return Err(Failure::Refused(format!(
+                "the import into {target} did not start, so nothing was changed: {}\nto import without a backup of the \
+                 present data, pass `--no-backup`",
+                with_quoted(after.failure.as_deref().unwrap_or("it was canceled"))
+            )));
         }
     };
-    // A rejected dump must leave the backups and the target of an undo as they were.
-    if prepared.is_ok() && is_unchanged && matches!(status, Ok(1..)) {
-        // If this fails, the data is still the same as in the backup that an undo restores.
-        let withdrawn = session
-            .client
-            .app_data_checkpoint(&service, CheckpointStep::Withdraw, saved)
-            .await;
-        if let (Ok(_), Some(saved)) = (withdrawn, saved) {
-            session
-                .output
-                .message(&format!("deleted backup {saved}, which is not needed"));
-        }
+    if !imported.loaded {
+        let message = format!("cannot import into {target}: {}", with_quoted(&imported.details));
+        return Err(if imported.unchanged {
+            Failure::Refused(message)
+        } else {
+            Failure::Unknown(message)
+        });
     }
-    let status = status?;
-    if status != 0 {
-        let effect = if is_unchanged { UNCHANGED } else { INCOMPLETE };
-        return Err(Failure::Refused(format!(
-            "cannot import into {target}: the restore command exited with status {status}; {effect}"
-        )));
+    for line in imported.details.lines() {
+        session.output.message(&printable(line));
+    }
+    if let Some(saved) = after.undo_backup {
+        let Target { app, kind } = target;
+        session.output.message(&format!(
+            "saved the previous data as backup {saved}; to return to it, run `onward addon restore {app} {kind} --undo`"
+        ));
     }
     Ok(bytes)
 }
 
-/// Sends a file as a command's input. After a read error the input stays open, so that the command cannot mistake a
-/// partial dump for a complete one. Connection errors are left to the receiving half to report.
-async fn send(source: File, input: &mut CommandInput, bytes: &mut u64) -> io::Result<()> {
+/// For a cluster below feature level 12.
+async fn load_directly(session: &mut Session<'_>, service: &str, dump: LoadDump) -> Result {
+    if !dump.no_backup {
+        backups::take(session, service).await?;
+    }
+    let words = [
+        "/bin/sh",
+        "-c",
+        r#"exec <"$1"; rm "$1"; exec ./hook restore"#,
+        "sh",
+        &dump.path,
+    ];
+    exec::attach(session, service, words.map(str::to_owned).to_vec(), true).await
+}
+
+/// Copies a dump into the replica of a service app, and returns its path and size.
+async fn upload(session: &mut Session<'_>, service: &str, source: File) -> Result<(String, u64)> {
+    let words = ["/bin/sh", "-c", UPLOAD].map(str::to_owned).to_vec();
+    let which = WhichInstance::default();
+    let (mut input, mut command) = session.client.app_exec(service, &which, words, None).await?;
+    let sending = async {
+        let sent = send(source, &mut input).await;
+        sent.map_err(|error| Failure::Refused(error.to_string()))
+    };
+    let receiving = async {
+        let mut path = Vec::new();
+        loop {
+            match command.next().await? {
+                CommandOutput::Output(chunk) => path.extend(chunk),
+                CommandOutput::Errors(chunk) => session.output.error_bytes(&chunk),
+                CommandOutput::Exited(0) => return Ok(String::from_utf8_lossy(&path).into_owned()),
+                CommandOutput::Exited(_) => {
+                    return Err(Failure::Refused("the add-on's node cannot store it".to_owned()));
+                }
+            }
+        }
+    };
+    tokio::try_join!(receiving, sending)
+}
+
+/// Sends a file as a command's input, and returns its size.
+async fn send(source: File, input: &mut CommandInput) -> io::Result<u64> {
     let mut source = tokio::fs::File::from_std(source);
     let mut buffer = vec![0; CHUNK_BYTES];
-    loop {
-        let count = source.read(&mut buffer).await?;
-        if count == 0 {
-            let _ = input.end().await;
-            return Ok(());
-        }
-        if input.write(buffer[..count].to_vec()).await.is_err() {
-            return Ok(());
-        }
-        *bytes += count as u64;
+    let mut bytes = 0;
+    while let count @ 1.. = source.read(&mut buffer).await? {
+        input
+            .write(buffer[..count].to_vec())
+            .await
+            .map_err(io::Error::other)?;
+        bytes += count as u64;
     }
+    input.end().await.map_err(io::Error::other)?;
+    Ok(bytes)
 }

@@ -167,14 +167,10 @@ impl Target {
                 || (addon.external && started.elapsed() < START_TIMEOUT / 10);
             if addon.service_app.is_some() || !is_starting {
                 let service = self.service_app(&session.client).await?;
-                if session
-                    .client
-                    .app_get(&service)
-                    .await?
-                    .value
-                    .serving
-                    .active
-                    .is_some()
+                let app = session.client.app_get(&service).await?.value;
+                // A server that has only just started has not reported its directory yet. Some never write to it.
+                if app.serving.active.is_some()
+                    && (app.data.is_some() || started.elapsed() > START_TIMEOUT / 10)
                 {
                     return Ok(service);
                 }

@@ -3,12 +3,12 @@
 use super::files::Download;
 use crate::endpoints::{
     APP_BACK_UP, APP_BACKUP_DELETE, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUPS, APP_DATA_ACKNOWLEDGE,
-    APP_DATA_CHECKPOINT, APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP,
-    APP_DATA_MOVE, APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE, NODE_DATA,
-    NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
+    APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP, APP_DATA_LOAD, APP_DATA_MOVE,
+    APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE, NODE_DATA, NODE_EVACUATE, NODE_REMOVE,
+    STANDBY_ACTIVATE,
 };
 use crate::transport::{Answer, Call, Client, Done, Error};
-use crate::wire::app_data::{Backups, Checkpoint, CheckpointStep, Copies, Import, Move, NodeData, Restore};
+use crate::wire::app_data::{Backups, Copies, Import, LoadDump, Move, NodeData, Restore};
 use crate::wire::members::{AdmittedMember, NewMember};
 use crate::wire::standby::Activate;
 
@@ -42,14 +42,9 @@ impl Client {
         self.call(APP_DATA_UNDO.with(&[&app])?).await
     }
 
-    /// Keeps a backup of data that the caller overwrites, and lets an undo return to it.
-    pub async fn app_data_checkpoint(&self, app: &str, step: CheckpointStep, backup: Option<u64>) -> Done {
-        self.call(
-            APP_DATA_CHECKPOINT
-                .with(&[&app])?
-                .json(&Checkpoint { backup, step }),
-        )
-        .await
+    /// Replaces an add-on's data with a dump that is in the replica of its service app.
+    pub async fn app_data_load(&self, app: &str, dump: &LoadDump) -> Done {
+        self.call(APP_DATA_LOAD.with(&[&app])?.json(dump)).await
     }
 
     /// Ends the alarms about an app's data that need no repair.

@@ -51,6 +51,9 @@ pub struct Backups {
     /// Whether a restored dump is loaded only when the stopped app starts. If that fails, the app returns to its previous data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_start: bool,
+    /// The result of the last import, for the service app of an add-on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_import: Option<Imported>,
 }
 
 /// A backup of an app's data.
@@ -107,7 +110,7 @@ pub enum RestoreStep {
     Checking,
     /// The app did not start, and returns to its previous data.
     Reverting,
-    /// The backup is being loaded into an external database.
+    /// A dump is being loaded into the running database.
     Loading,
 }
 
@@ -179,29 +182,31 @@ pub struct Restore {
     pub node: Option<u64>,
 }
 
-/// Records that the caller has overwritten an app's data in place, as an import into an add-on does.
+/// Replaces an add-on's data with a dump. The list of backups shows the progress and the result.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields, default)]
-#[schema(as = AppDataCheckpoint)]
-pub struct Checkpoint {
-    /// The backup from before. Retention keeps it, and an undo restores it. Without one, there is nothing to undo.
-    pub backup: Option<u64>,
-    /// The step to record.
-    pub step: CheckpointStep,
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct LoadDump {
+    /// The path of the dump in the replica, where a command has stored it. The file is deleted.
+    pub path: String,
+    /// Whether to skip the backup of the present data.
+    #[serde(default)]
+    pub no_backup: bool,
 }
 
-/// A step of a checkpoint. The default is `set`.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "snake_case")]
-#[schema(as = AppDataCheckpointStep)]
-pub enum CheckpointStep {
-    /// Before the backup, which then displaces no other.
-    Prepare,
-    /// Before the data is overwritten.
-    #[default]
-    Set,
-    /// If the data is unchanged after all. This takes back a prepared checkpoint, and deletes its backup.
-    Withdraw,
+/// The result of an import into an add-on.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AddonImported)]
+pub struct Imported {
+    /// The revision of the request.
+    pub revision: u64,
+    /// Whether the dump was loaded.
+    pub loaded: bool,
+    /// Whether the dump was rejected before any data changed.
+    pub unchanged: bool,
+    /// What the import has dropped or changed, or why it failed.
+    pub details: String,
 }
 
 /// Moves an app and its data to another node.

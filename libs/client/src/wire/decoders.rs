@@ -212,7 +212,7 @@ decoders! {
     access::Rules,
     access::Ticket,
     app_data::Import,
-    app_data::Checkpoint,
+    app_data::LoadDump,
     app_data::Move,
     app_data::Restore,
     assets::Files,

@@ -143,7 +143,7 @@ pub enum Refusal {
     )]
     Available { app: Name, node: NodeId },
     #[error(
-        "app `{app}` must be running to restore its external database; run `onward app start {app}`, and retry"
+        "app `{app}` must be the running service app of an add-on to load a dump; if it is stopped, run `onward app start {app}`, and retry"
     )]
     NotRunning { app: Name },
 }

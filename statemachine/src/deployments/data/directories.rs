@@ -1,6 +1,6 @@
 //! The data directories of an app: which one is current, which copies the nodes have, and what is being done to them.
 
-use super::{Backup, Backups, Data, UPLOADED};
+use super::{Backup, Backups, Data, Imported, Load, UPLOADED};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, View};
 use crate::deployments::apps::Name;
 use crate::keys;
@@ -163,13 +163,18 @@ pub struct Previous {
 }
 
 /// The steps by which other data replaces an app's data: `Unpack`, `Switch`, `Trial` and, if the app does not start, `Revert`.
-/// A database on an external server has only `Load`.
+/// An import, and a restore on an external server, have only `Load`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     /// The app stops, and a node unpacks a backup into a new directory.
-    Unpack { purpose: Purpose },
+    Unpack {
+        purpose: Purpose,
+    },
     /// Once the app has stopped, this directory becomes the current one. Without a directory, the app has no data.
-    Switch { purpose: Purpose, to: Option<Uuid> },
+    Switch {
+        purpose: Purpose,
+        to: Option<Uuid>,
+    },
     /// The app starts on the new directory, and has not served yet.
     Trial {
         purpose: Purpose,
@@ -183,12 +188,7 @@ pub enum Operation {
         is_disposable: bool,
         reason: String,
     },
-    /// The present data is backed up as `saved`. Then the add-on's hook loads `backup`, at most once.
-    Load {
-        backup: u64,
-        saved: Option<u64>,
-        is_started: bool,
-    },
+    Load(Load),
 }
 
 /// Where the data from before the last restore is.
@@ -196,16 +196,6 @@ pub enum Operation {
 pub enum Undo {
     Directory(Uuid),
     Backup(u64),
-}
-
-/// The fields of [`Directories`] that a checkpoint changes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct BeforeCheckpoint {
-    pub undo: Option<Undo>,
-    pub last_backup: Option<u64>,
-    pub origin: Option<u64>,
-    /// Whether the next backup is the checkpoint's, which must not displace any other.
-    pub is_backup_due: bool,
 }
 
 /// The directories of one app. The row outlives the app, as they do.
@@ -224,8 +214,7 @@ pub struct Directories {
     pub copies: Vec<Directory>,
     pub operation: Option<Operation>,
     pub undo: Option<Undo>,
-    /// Set for as long as the last checkpoint can be withdrawn.
-    pub before_checkpoint: Option<BeforeCheckpoint>,
+    pub last_import: Option<Imported>,
     /// The latest backup of the current generation.
     pub last_backup: Option<u64>,
     /// The backup from which the current generation was restored.
@@ -265,6 +254,13 @@ impl Directories {
         match self.undo? {
             Undo::Directory(id) => self.copy(id),
             Undo::Backup(_) => None,
+        }
+    }
+
+    pub fn load(&self) -> Option<&Load> {
+        match &self.operation {
+            Some(Operation::Load(load)) => Some(load),
+            _ => None,
         }
     }
 

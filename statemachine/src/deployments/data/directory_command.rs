@@ -2,7 +2,7 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
-use super::{DirectoryEvent, Event, PATH_BYTES_MAX, Refusal};
+use super::{DirectoryEvent, Event, LoadOutcome, PATH_BYTES_MAX, Refusal};
 use crate::core::{NodeId, Range, Revision, check_label};
 use crate::deployments::apps;
 use crate::deployments::instances::bounded;
@@ -66,25 +66,25 @@ pub enum DirectoryCommand {
     SetAbsence {
         absence: Option<Absence>,
     },
-    /// The hook is about to load a backup into an external database. `saved` identifies the restore.
+    /// The hook is about to load the dump that was requested at this revision.
     StartLoad {
-        saved: u64,
+        since: Revision,
     },
     FinishLoad {
-        saved: u64,
-        failure: Option<String>,
+        since: Revision,
+        outcome: LoadOutcome,
+        details: String,
+    },
+    /// End that load unless its hook has started.
+    ExpireLoad {
+        since: Revision,
     },
     /// Cancel all that was in progress when the cluster's backup was taken.
     Interrupt,
-    /// Keep a backup of data that a client overwrites, and let an undo return to it and no further.
-    Checkpoint {
-        backup: Option<u64>,
-    },
-    /// Let the next backup displace no other, and the next checkpoint be withdrawn.
-    PrepareCheckpoint,
-    /// Take back the last checkpoint and delete its backup, if it is this one, because the client has changed nothing.
-    WithdrawCheckpoint {
-        backup: Option<u64>,
+    /// Load a dump that is in the replica of an add-on's service app. `saves` backs up the present data first.
+    Import {
+        path: String,
+        saves: bool,
     },
 }
 
@@ -102,14 +102,7 @@ impl DirectoryCommand {
         use DirectoryCommand::*;
         matches!(
             self,
-            Use { .. }
-                | Undo
-                | Delete { .. }
-                | DeleteBackup { .. }
-                | Acknowledge
-                | Checkpoint { .. }
-                | PrepareCheckpoint
-                | WithdrawCheckpoint { .. }
+            Use { .. } | Undo | Delete { .. } | DeleteBackup { .. } | Acknowledge | Import { .. }
         )
     }
 }
@@ -122,16 +115,7 @@ impl Draft<'_> {
             DirectoryCommand::Delete { id, has_left } => self.delete(id, has_left),
             DirectoryCommand::DeleteBackup { backup } => self.delete_backup(backup),
             DirectoryCommand::Acknowledge => self.acknowledge(),
-            DirectoryCommand::Checkpoint { backup } => self.checkpoint(backup),
-            DirectoryCommand::PrepareCheckpoint => {
-                self.make_way()?;
-                self.record(DirectoryEvent::CheckpointPrepared);
-                Ok(())
-            }
-            DirectoryCommand::WithdrawCheckpoint { backup } => {
-                self.withdraw_checkpoint(backup);
-                Ok(())
-            }
+            DirectoryCommand::Import { ref path, saves } => self.begin_import(path, saves),
             DirectoryCommand::Evacuate => {
                 if self.data.is_some() && !self.row.is_leaving {
                     self.record(DirectoryEvent::EvacuationRequested);
@@ -154,9 +138,17 @@ impl Draft<'_> {
                 }
                 Ok(())
             }
-            DirectoryCommand::StartLoad { saved } => self.start_load(saved),
-            DirectoryCommand::FinishLoad { saved, ref failure } => {
-                self.finish_load(saved, failure.as_deref());
+            DirectoryCommand::StartLoad { since } => self.start_load(since),
+            DirectoryCommand::FinishLoad {
+                since,
+                outcome,
+                ref details,
+            } => {
+                self.finish_load(since, outcome, details);
+                Ok(())
+            }
+            DirectoryCommand::ExpireLoad { since } => {
+                self.expire_load(since);
                 Ok(())
             }
             DirectoryCommand::Interrupt => {

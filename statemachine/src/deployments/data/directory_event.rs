@@ -75,14 +75,11 @@ pub enum DirectoryEvent {
     BackupRejected {
         backup: u64,
     },
-    /// A client is about to take a backup for a checkpoint.
-    CheckpointPrepared,
-    /// A client is about to overwrite the data, of which it has taken this backup.
-    Checkpointed {
+    /// An import has changed the data in place. Retention keeps the backup from before, and an undo restores it.
+    Overwritten {
         backup: Option<u64>,
     },
-    /// The client has left the data unchanged.
-    CheckpointWithdrawn,
+    ImportEnded(super::Imported),
 }
 
 pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> Result<(), Fault> {
@@ -115,13 +112,12 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
                 Operation::Unpack {
                     purpose: Purpose::Restore { .. },
                 } => backups(txn, app)?.restoring.and_then(|it| it.backup),
-                Operation::Load { backup, .. } => Some(backup),
+                Operation::Load(ref load) => load.backup(),
                 _ => None,
             };
             if restored.is_some_and(|backup| row.undo != Some(Undo::Backup(backup))) {
                 row.undo = None;
             }
-            row.before_checkpoint = None;
             row.operation = Some(Operation::clone(operation));
             if let Some(previous) = row.previous().cloned() {
                 let id = previous.identity.map(|identity| identity.id);
@@ -136,7 +132,6 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
                 Some(Operation::Trial { purpose, .. } | Operation::Unpack { purpose }) if purpose != Purpose::Move
             );
             row.undo = undo;
-            row.before_checkpoint = None;
             row.emptied.take_if(|_| is_replaced);
             if failover.is_none() {
                 clear_failure(txn, app)?;
@@ -154,7 +149,6 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
         DirectoryEvent::Forgotten { id } => row.copies.retain(|copy| copy.id() != *id),
         DirectoryEvent::BackedUp { backup } => {
             row.last_backup = Some(*backup);
-            stop_awaiting_backup(&mut row);
         }
         DirectoryEvent::GenerationEnded => {
             row.final_backups.extend(row.last_backup.take());
@@ -174,16 +168,7 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
                 row.last_backup = emptied.backup;
             }
         }
-        DirectoryEvent::CheckpointPrepared => {
-            row.before_checkpoint = Some(BeforeCheckpoint {
-                undo: row.undo,
-                last_backup: row.last_backup,
-                origin: row.origin,
-                is_backup_due: true,
-            });
-        }
-        &DirectoryEvent::Checkpointed { backup } => {
-            stop_awaiting_backup(&mut row);
+        &DirectoryEvent::Overwritten { backup } => {
             row.undo = backup.map(Undo::Backup);
             if let Some(backup) = backup {
                 row.final_backups.insert(backup);
@@ -193,12 +178,9 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             }
             clear_failure(txn, app)?;
         }
-        DirectoryEvent::CheckpointWithdrawn => {
-            if let Some(before) = row.before_checkpoint.take() {
-                row.undo = before.undo;
-                row.origin = before.origin;
-                row.last_backup = row.last_backup.or(before.last_backup);
-            }
+        DirectoryEvent::ImportEnded(imported) => {
+            row.operation = None;
+            row.last_import = Some(imported.clone());
         }
         DirectoryEvent::BackupRejected { backup } => row.rejected_backups.extend([*backup]),
         &DirectoryEvent::GenerationResumed { last_backup, origin } => {
@@ -255,12 +237,6 @@ fn clear_failure(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
 fn set_order(row: &mut Directories, id: Uuid, order: Option<Order>) {
     for copy in row.copies.iter_mut().filter(|copy| copy.id() == id) {
         copy.order = order;
-    }
-}
-
-fn stop_awaiting_backup(row: &mut Directories) {
-    if let Some(before) = &mut row.before_checkpoint {
-        before.is_backup_due = false;
     }
 }
 

@@ -88,6 +88,6 @@ impl<'a> Draft<'a> {
 
     /// Whether a restore, a move or a switch is in progress. A trial that waits for a stopped app to start does not count.
     pub(super) fn is_busy(&self) -> bool {
-        self.backups.restoring.is_some() || matches!(self.row.operation, Some(Operation::Load { .. }))
+        self.backups.restoring.is_some() || self.row.load().is_some()
     }
 }

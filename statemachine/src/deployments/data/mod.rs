@@ -20,6 +20,7 @@ mod directory_command;
 mod directory_event;
 mod draft;
 mod event;
+mod load;
 mod nodes;
 mod restores;
 mod switch;
@@ -36,6 +37,7 @@ pub use directory_command::DirectoryCommand;
 pub use directory_event::DirectoryEvent;
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use load::{Imported, Load, LoadOutcome, LoadSource, LoadStep};
 pub use nodes::{
     NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
 };

@@ -15,9 +15,7 @@ impl Draft<'_> {
             }
             BackupCommand::Restore { backup, node } => self.begin_restore(backup, node),
             BackupCommand::Move { node } => self.begin_move(command, node),
-            BackupCommand::Ask | BackupCommand::Import { .. }
-                if matches!(self.row.operation, Some(Operation::Load { .. })) =>
-            {
+            BackupCommand::Ask | BackupCommand::Import { .. } if self.row.load().is_some() => {
                 self.refuse(|app| Refusal::Busy { app })
             }
             BackupCommand::Made { .. } | BackupCommand::Import { .. } => self.add_backup(command),
@@ -25,7 +23,7 @@ impl Draft<'_> {
             BackupCommand::Fail { .. } => {
                 let is_prepared = matches!(
                     self.row.operation,
-                    Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Load { .. })
+                    Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Load(_))
                 );
                 let is_reverting = matches!(self.row.operation, Some(Operation::Revert { .. }));
                 if !is_reverting && self.decide_as_before(command)? && is_prepared {
@@ -128,26 +126,6 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// A client overwrites the data in place, as an import does.
-    pub(super) fn checkpoint(&mut self, backup: Option<u64>) -> Verdict {
-        self.make_way()?;
-        if backup.is_some_and(|number| self.backups.get(number).is_none()) {
-            return self.refuse(|app| Refusal::BackupNotFound { app });
-        }
-        self.record(DirectoryEvent::Checkpointed { backup });
-        Ok(())
-    }
-
-    pub(super) fn withdraw_checkpoint(&mut self, backup: Option<u64>) {
-        if self.row.before_checkpoint.is_none() || self.row.undo != backup.map(Undo::Backup) {
-            return;
-        }
-        if let Some(backup) = backup {
-            self.record(DirectoryEvent::BackupDeleted { backup });
-        }
-        self.record(DirectoryEvent::CheckpointWithdrawn);
-    }
-
     /// The backups after `last` are of other data. Once the app has its own data again, they must still not be the default.
     pub(super) fn reject_backups_after(&mut self, last: Option<u64>) {
         let numbers = self.backups.kept.iter().map(|it| it.number);
@@ -158,7 +136,7 @@ impl Draft<'_> {
         }
     }
 
-    fn default_backup(&self) -> Option<u64> {
+    pub(super) fn default_backup(&self) -> Option<u64> {
         self.row.default_backup(self.data.as_ref(), &self.backups)
     }
 
@@ -216,8 +194,8 @@ impl Draft<'_> {
             return Ok(());
         };
         let number = backup.number;
-        if let Some(Operation::Load { backup: wanted, .. }) = self.row.operation {
-            self.saved_before_load(backup, wanted);
+        if let Some(load) = self.row.load().cloned() {
+            self.saved_before_load(backup, load);
             return Ok(());
         }
         let is_import = matches!(command, BackupCommand::Import { .. });
@@ -237,9 +215,6 @@ impl Draft<'_> {
         });
         if let Some(backup) = if is_import { protected } else { Some(number) } {
             self.record(DirectoryEvent::BackedUp { backup });
-        }
-        if self.row.before_checkpoint.is_some_and(|it| it.is_backup_due) {
-            return Ok(());
         }
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
         let expired = older
@@ -269,82 +244,5 @@ impl Draft<'_> {
         if self.row.failover.is_some() || self.row.emptied.is_some() {
             self.record(DirectoryEvent::Acknowledged { may_be_empty: false });
         }
-    }
-
-    pub(super) fn begin_load(&mut self, backup: Option<u64>) -> Verdict {
-        self.make_way()?;
-        let is_dump = |number: &u64| self.backups.get(*number).is_some_and(|it| it.is_dump);
-        let backup = backup.or_else(|| self.default_backup().filter(is_dump));
-        let mut dumps = self.backups.kept.iter().filter(|it| it.is_dump);
-        let Some(found) = dumps.rfind(|it| backup.is_none_or(|number| it.number == number)) else {
-            return self.refuse(|app| Refusal::BackupNotFound { app });
-        };
-        let backup = found.number;
-        // The request must not wait, or it would overwrite the database at some later time.
-        if self.data.is_none() || self.serving()?.active.is_empty() {
-            return self.refuse(|app| Refusal::NotRunning { app });
-        }
-        self.record_backups(BackupEvent::Asked);
-        self.advance(Operation::Load {
-            backup,
-            saved: None,
-            is_started: false,
-        });
-        Ok(())
-    }
-
-    fn saved_before_load(&mut self, saved: Backup, wanted: u64) {
-        if !saved.is_dump {
-            self.record_failure("cannot back up the database's present data; nothing was changed");
-            return self.record(DirectoryEvent::Abandoned);
-        }
-        let number = saved.number;
-        self.record_backups(BackupEvent::Made {
-            backup: saved,
-            keep: u32::MAX,
-        });
-        self.record(DirectoryEvent::BackedUp { backup: number });
-        self.advance(Operation::Load {
-            backup: wanted,
-            saved: Some(number),
-            is_started: false,
-        });
-    }
-
-    pub(super) fn start_load(&mut self, expected: u64) -> Verdict {
-        match self.row.operation {
-            Some(Operation::Load {
-                backup,
-                saved,
-                is_started: false,
-            }) if saved == Some(expected) => {
-                self.record(DirectoryEvent::GenerationEnded);
-                self.advance(Operation::Load {
-                    backup,
-                    saved,
-                    is_started: true,
-                });
-                Ok(())
-            }
-            _ => self.refuse(|app| Refusal::Busy { app }),
-        }
-    }
-
-    pub(super) fn finish_load(&mut self, expected: u64, failure: Option<&str>) {
-        let backup = match self.row.operation {
-            Some(Operation::Load { backup, saved, .. }) if saved == Some(expected) => backup,
-            _ => return,
-        };
-        if let Some(reason) = failure {
-            self.record_failure(reason);
-            return self.record(DirectoryEvent::Abandoned);
-        }
-        self.record(DirectoryEvent::RestoredFrom { backup });
-        // Otherwise the same restore, run again, would bring back what it has replaced.
-        self.record(DirectoryEvent::BackupRejected { backup: expected });
-        self.record(DirectoryEvent::Committed {
-            undo: Some(Undo::Backup(expected)),
-            failover: None,
-        });
     }
 }

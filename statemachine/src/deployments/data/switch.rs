@@ -5,7 +5,9 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
-use super::{BackupEvent, DirectoryEvent, Event, PATH_BYTES_MAX, Refusal, Restoring, is_external};
+use super::{
+    BackupEvent, DirectoryEvent, Event, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring, is_external,
+};
 use crate::core::{Fault, NodeId, Revision};
 use crate::deployments::instances::{self, REASON_BYTES_MAX, bounded};
 use uuid::Uuid;
@@ -65,9 +67,16 @@ impl Draft<'_> {
         const CANCELED: &str = "it was canceled";
         match (self.row.operation.clone(), self.row.undo) {
             (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(CANCELED)),
-            (Some(Operation::Revert { .. } | Operation::Load { is_started: true, .. }), _) => {
-                self.refuse(|app| Refusal::Busy { app })
-            }
+            (
+                Some(
+                    Operation::Revert { .. }
+                    | Operation::Load(Load {
+                        step: LoadStep::Started,
+                        ..
+                    }),
+                ),
+                _,
+            ) => self.refuse(|app| Refusal::Busy { app }),
             (Some(_), _) => {
                 self.record_failure(&format!("{CANCELED}; nothing was changed"));
                 self.record(DirectoryEvent::Abandoned);
