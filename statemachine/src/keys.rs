@@ -339,6 +339,8 @@ pub const SECRET_BYTES: u8 = 0x95;
 pub const PUBLISHED_PORTS: u8 = 0x96;
 /// The routes of active replicas, by (host, app, path).
 pub const SERVED_ROUTES: u8 = 0x97;
+/// How many apps and releases refer to a secret or a file, by object.
+pub const APP_REFERENCES: u8 = 0x98;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

@@ -202,3 +202,49 @@ pub(crate) fn surveyor(app: App) -> impl Fn() -> BoxFuture<'static, Vec<Alarm>> 
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn alarm(object: &str, kind: &str) -> Alarm {
+        Alarm {
+            id: format!("{object}:{kind}"),
+            topic: "apps".to_owned(),
+            severity: alarms::Severity::Warning,
+            object: Some(object.to_owned()),
+            team: None,
+            text: String::new(),
+            node: None,
+            since: Millis(0),
+        }
+    }
+
+    #[test]
+    fn an_alarm_from_before_the_upgrade_keeps_its_id() {
+        let found = [
+            alarm("app/blog", "backup"),
+            alarm("app/shop", "backup"),
+            alarm("app/shop", "health"),
+        ];
+        let mut all = BTreeMap::from(found.map(|alarm| {
+            (
+                alarm.id.clone(),
+                Surveyed {
+                    alarm,
+                    description: None,
+                },
+            )
+        }));
+        let recorded = [
+            alarm("app/shop", "0a1b2c3d"),
+            alarm("app/shop", "health"),
+            alarm("app/wiki", "4e5f6a7b"),
+        ];
+        adopt_ids(&mut all, &recorded);
+        assert_eq!(
+            Vec::from_iter(all.values().map(|it| &it.alarm.id)),
+            ["app/blog:backup", "app/shop:0a1b2c3d", "app/shop:health"]
+        );
+    }
+}

@@ -2,6 +2,7 @@
 
 use super::Site;
 use super::settings::site;
+use onward_statemachine::teams;
 use serde_json::{Value, json};
 
 /// Each request follows the changes before it, so a summary has to catch up with them.
@@ -15,6 +16,7 @@ fn requests() -> Vec<(&'static str, &'static str, Value)> {
         ("GET", "/v1/summary", Value::Null),
         ("POST", "/v1/apps/web/rollback", json!({})),
         ("POST", "/v1/apps/web/deploy", json!({})),
+        ("POST", "/v1/apps/web/release", json!({"rebuild": true})),
         ("GET", "/v1/apps/web?state=true", Value::Null),
         ("PUT", "/v1/apps/new", routed),
         ("POST", "/v1/apps/new/stop", json!({})),
@@ -78,6 +80,19 @@ async fn requests_read_no_more_rows_in_a_site_ten_times_as_large() {
         }
     }
     assert!(growing.is_empty(), "{growing:#?}");
+}
+
+#[tokio::test]
+async fn a_team_claims_a_name_without_reading_the_apps() {
+    let site = site_of_size(30).await;
+    let spec = json!({"archive": "taken", "run": "./serve"});
+    site.call("PUT", "/v1/apps/web", &spec).await;
+    for (object, is_free) in [("secret/free", true), ("file/free", true), ("file/taken", false)] {
+        site.node.take_rows_read();
+        let object = object.parse().expect("an object");
+        assert_eq!(site.node.read(|view| teams::is_free(view, &object)), is_free);
+        assert!(site.node.take_rows_read() < 10);
+    }
 }
 
 #[tokio::test]

@@ -18,6 +18,7 @@ pub mod jobs;
 pub mod nodes;
 pub mod pools;
 pub mod pushes;
+pub(crate) mod references;
 pub mod releases;
 
 use crate::core::{Context, Fault, Revision, Table, Txn, View};
@@ -97,5 +98,6 @@ fn has_indexes(view: &dyn View) -> Result<bool, Fault> {
 /// Runs once, when the cluster reaches [`INDEXES_FEATURE_LEVEL`].
 pub(crate) fn build_indexes(txn: &mut Txn<'_>) -> Result<(), Fault> {
     apps::published::build_index(txn)?;
+    references::build_index(txn)?;
     instances::served::build_index(txn)
 }

@@ -1,7 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, data, pushes, releases};
+use crate::deployments::{addons, data, pushes, references};
 use crate::{files, secrets};
 
 /// The prefixes of the holders that keep an app's archives, backups and repository in the file store.
@@ -87,22 +87,8 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
             // Whoever owns the name can switch to these copies.
             Ok(data::get(view, &app)?.is_some() || !data::directories(view, &app)?.copies.is_empty())
         }
-        Owned::Secret => {
-            // A rollback of these apps would be given the new value.
-            for (app, _) in apps::list(view, None, usize::MAX)?.items {
-                if releases::secrets_of(view, &app)?.contains(&object.name) {
-                    return Ok(true);
-                }
-            }
-            Ok(false)
-        }
-        Owned::File => {
-            // The team that creates the file would supply the code of these apps.
-            let apps = apps::list(view, None, usize::MAX)?.items;
-            Ok(apps
-                .iter()
-                .any(|(_, app)| app.spec.source.archive() == Some(&object.name)))
-        }
+        // Whoever creates the object would supply a variable or the code of the apps that refer to it.
+        Owned::Secret | Owned::File => references::is_referenced(view, object),
     }
 }
 

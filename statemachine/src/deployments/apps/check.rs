@@ -13,6 +13,9 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     if !super::published::is_index_correct(view)? {
         broken("the index of published ports does not match the apps".to_owned());
     }
+    if !crate::deployments::references::is_index_correct(view)? {
+        broken("the index of references does not match the apps and releases".to_owned());
+    }
     let mut routes = BTreeMap::new();
     APPS.scan(view, &Range::all(), Order::Ascending, |name, app| {
         if let Err(refusal) = check_spec(&name, &app.spec, FEATURE_LEVEL_MAX) {

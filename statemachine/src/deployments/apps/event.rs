@@ -1,5 +1,6 @@
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Txn};
+use crate::deployments::references::{self, of_declaration};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -48,6 +49,8 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Started { name } => change(txn, ctx, name, |app| app.running = true),
         Event::Stopped { name } => change(txn, ctx, name, |app| app.running = false),
         Event::Removed { name } => {
+            let before = APPS.get(txn, name)?;
+            update_references(txn, before.as_ref(), None)?;
             APPS.delete(txn, name);
             Ok(())
         }
@@ -56,6 +59,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
 
 fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(), Fault> {
     let before = APPS.get(txn, name)?;
+    update_references(txn, before.as_ref(), Some(spec))?;
     if before.is_some() {
         release_routes(txn, name)?;
     }
@@ -72,6 +76,14 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
         modified_at: ctx.now,
     };
     super::published::put_app(txn, name, &app)
+}
+
+fn update_references(txn: &mut Txn<'_>, before: Option<&App>, after: Option<&Spec>) -> Result<(), Fault> {
+    references::replace(
+        txn,
+        &of_declaration(before.map(|app| &app.spec)),
+        &of_declaration(after),
+    )
 }
 
 fn release_routes(txn: &mut Txn<'_>, name: &Name) -> Result<(), Fault> {

@@ -370,5 +370,6 @@ pub(crate) const TABLES: Tables = &[
     &APPS,
     &ROUTES,
     &super::published::PUBLISHED,
+    &crate::deployments::references::REFERENCES,
     &crate::deployments::CHANGED,
 ];

@@ -1,8 +1,10 @@
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Range, Txn};
 use crate::deployments::apps::{Name, SourceId, Spec};
+use crate::deployments::references::{self, of_release};
 use crate::deployments::{builds, instances};
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
@@ -60,15 +62,21 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 created_at: ctx.now,
             };
             RELEASES.put(txn, &(app.clone(), *number), &release);
+            references::replace(txn, &BTreeSet::new(), &of_release(spec))?;
             forget_old(txn, app, *number)
         }
         Event::Forgotten { app } => {
-            for (key, _) in RELEASES.list(txn, &Range::within(app), usize::MAX)? {
-                RELEASES.delete(txn, &key);
+            for (key, release) in RELEASES.list(txn, &Range::within(app), usize::MAX)? {
+                delete(txn, &key, &release)?;
             }
             Ok(())
         }
     }
+}
+
+fn delete(txn: &mut Txn<'_>, key: &(Name, Number), release: &Release) -> Result<(), Fault> {
+    RELEASES.delete(txn, key);
+    references::replace(txn, &of_release(&release.spec), &BTreeSet::new())
 }
 
 /// Deletes releases more than [`KEPT_MAX`] back, except those that the app runs or would run again.
@@ -78,9 +86,9 @@ fn forget_old(txn: &mut Txn<'_>, app: &Name, newest: Number) -> Result<(), Fault
     };
     let serving = instances::serving(txn, app)?.unwrap_or_default();
     let old = Range::within(app).below(&(app.clone(), Number(first_kept)));
-    for (key, _) in RELEASES.list(txn, &old, usize::MAX)? {
+    for (key, release) in RELEASES.list(txn, &old, usize::MAX)? {
         if serving.release != Some(key.1) && serving.live.iter().all(|(release, _)| *release != key.1) {
-            RELEASES.delete(txn, &key);
+            delete(txn, &key, &release)?;
         }
     }
     Ok(())
