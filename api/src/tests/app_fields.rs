@@ -344,3 +344,34 @@ async fn ports_and_served_routes_stay_taken_when_their_indexes_are_built() {
         refused.body
     );
 }
+
+#[tokio::test]
+async fn a_change_and_its_release_succeed_or_fail_together() {
+    let site = Site::new();
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
+        .await;
+    site.json("PUT", "/v1/apps/web", &spec_with(&json!({})))
+        .await
+        .ok();
+    site.deploy_web().await;
+    let before = site.declared().await;
+    let spec = spec_with(&json!({"build": "make all"}));
+    for refused in [
+        json!({"spec": spec, "from": "missing"}),
+        json!({"spec": spec, "expect_revision": 1}),
+    ] {
+        assert!(
+            site.json("POST", "/v1/apps/web/release", &refused)
+                .await
+                .status
+                .is_client_error()
+        );
+        assert_eq!(site.declared().await, before);
+    }
+    let queued = site
+        .json("POST", "/v1/apps/web/release", &json!({"spec": spec}))
+        .await
+        .ok();
+    assert_eq!(queued["rollout"], 2);
+    assert_ne!(site.declared().await, before);
+}

@@ -118,7 +118,7 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
         return cancel(session, app).await;
     }
     if arguments.resume {
-        let rollout = pause(session, app, false).await?;
+        let rollout = resume(session, app).await?;
         let nothing = || Failure::Refused(format!("cannot resume: app `{app}` has no rollout in progress"));
         return follow(session, app, rollout.ok_or_else(nothing)?, &arguments.wait).await;
     }
@@ -129,10 +129,13 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
     };
     let is_named = reference.is_some();
     let queued = if arguments.rebuild {
-        if arguments.first {
-            pause(session, app, true).await?;
-        }
         let mut new = NewRelease::default();
+        if arguments.first {
+            let mut found = session.client.app_get(app).await?.value;
+            found.spec.paused = true;
+            new.spec = Some(Box::new(found.spec));
+            new.expect_revision = Some(found.modified);
+        }
         (new.rebuild, new.reference) = (true, reference);
         session.client.app_release(app, &new).await?
     } else if arguments.first {
@@ -191,12 +194,12 @@ pub(crate) async fn promote(
     follow(session, &to, queued, &wait).await
 }
 
-/// Sets whether deploys of an app pause after their first copy, and returns the current rollout.
-async fn pause(session: &Session<'_>, app: &str, paused: bool) -> Result<Option<Stamped<Queued>>> {
+/// Lets the deploys of an app continue after their first replica, and returns the current rollout.
+async fn resume(session: &Session<'_>, app: &str) -> Result<Option<Stamped<Queued>>> {
     let mut found = session.client.app_get(app).await?;
     let (spec, mut revision) = (&mut found.value.spec, found.revision);
-    if spec.paused != paused {
-        spec.paused = paused;
+    if spec.paused {
+        spec.paused = false;
         let done = session
             .client
             .app_set(app, spec, Some(found.value.modified))

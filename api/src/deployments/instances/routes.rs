@@ -11,11 +11,12 @@ use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
 use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
+use crate::wire::Invalid;
 use crate::wire::rollouts::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, RolloutNumber};
 use onward_statemachine::deployments::releases;
-use onward_statemachine::{Command as AnyCommand, Reply, every};
+use onward_statemachine::{Command as AnyCommand, Reply, Revision, every};
 use std::borrow::Cow;
 
 const ROLLOUTS: Cursors = Cursors("rollouts");
@@ -72,8 +73,12 @@ endpoints! {
 }
 
 fn queued(done: &Done) -> Answer {
-    match &done.reply {
-        Reply::Instances(reply) => done.answer_with(&super::reply(reply)),
+    let last = match &done.reply {
+        Reply::Batch(replies) => replies.last(),
+        reply => Some(reply),
+    };
+    match last {
+        Some(Reply::Instances(reply)) => done.answer_with(&super::reply(reply)),
         _ => done.answer(),
     }
 }
@@ -95,13 +100,25 @@ async fn release(
     app: App,
     Path(name): Path<String>,
     call: Call,
-    MaybeJson(new): MaybeJson<NewRelease>,
+    MaybeJson(mut new): MaybeJson<NewRelease>,
 ) -> Answer {
-    let command = instances::Command::Release {
-        app: Name(name),
+    let name = Name(name);
+    let spec = new.spec.take();
+    let expect = new.expect_revision.map(Revision);
+    let release = AnyCommand::Instances(instances::Command::Release {
+        app: name.clone(),
         code: new.try_convert()?,
+    });
+    let done = match (spec, expect) {
+        (Some(spec), _) => {
+            let spec = Box::new((*spec).try_convert()?);
+            let set = AnyCommand::Apps(apps::Command::Set { name, spec, expect });
+            app.propose_together(call, vec![set, release]).await?
+        }
+        (None, None) => app.propose(call, release).await?,
+        (None, Some(_)) => return Err(Invalid::new("expect_revision", "requires `spec`").into()),
     };
-    queued(&app.propose(call, AnyCommand::Instances(command)).await?)
+    queued(&done)
 }
 
 async fn rollback(

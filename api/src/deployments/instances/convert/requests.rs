@@ -13,6 +13,7 @@ impl TryConvertFrom<NewRelease> for instances::Code {
             reference,
             from,
             release,
+            ..
         }: NewRelease,
     ) -> Result<Self, Invalid> {
         match (rebuild, reference, from, release.map(releases::Number)) {

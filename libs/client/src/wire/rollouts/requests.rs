@@ -1,5 +1,6 @@
 //! Requests for rollouts.
 
+use crate::wire::latest::apps::Spec;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
@@ -30,6 +31,12 @@ pub struct NewRelease {
     /// The release number to use from the app named in `from`. Default: that app's current release.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<u64>,
+    /// A new specification, which is saved in the same revision. If the release is refused, nothing is saved.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub spec: Option<Box<Spec>>,
+    /// With `spec`: the revision at which the app must have been modified last.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub expect_revision: Option<u64>,
 }
 
 /// A request to roll back an app.

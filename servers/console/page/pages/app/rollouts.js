@@ -164,12 +164,7 @@ export async function reviewChange(name, edit) {
     view: [view, warning, supersedes(app)],
     async apply() {
       checkUnchanged(pending, await readPlan({ app: name }));
-      const { rollout } = await change("put", "/v1/apps/{app}", { app: name, deploy: true }, spec, app.modified);
-      if (rollout) return;
-      // An earlier change requires a build, which the server does not start unasked.
-      await release(name).catch((error) => {
-        throw new Error(`The change was saved, but the rollout did not start: ${error.message}`);
-      });
+      await change("post", "/v1/apps/{app}/release", { app: name }, { spec, expect_revision: app.modified });
     },
   };
 }
