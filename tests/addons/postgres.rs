@@ -4,7 +4,7 @@ use super::hooks::site_postgres;
 use crate::pushes::{Clone, is_gone};
 use crate::running::{home, json, told};
 use crate::support::secure::open_folder;
-use crate::support::{Cluster, Process, eventually, onward};
+use crate::support::{Cluster, ONWARD, Process, eventually};
 use std::os::unix::fs::PermissionsExt;
 
 pub fn sql(cluster: &Cluster, app: &str, statement: &str) -> String {
@@ -351,7 +351,8 @@ fn an_import_finishes_without_its_client() {
     let dump =
         "SELECT pg_sleep(1);\nCREATE TABLE orders AS SELECT 7 AS id;\n-- PostgreSQL database dump complete\n";
     let dump = cluster.file("shop.sql", dump);
-    let mut client = onward(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
+    let mut client = std::process::Command::new(ONWARD);
+    client.args(["addon", "import", "shop", "postgres", &dump, "--yes"]);
     let client = Process::of(
         client
             .env("ONWARD_SERVER", cluster.servers())
