@@ -2,10 +2,11 @@
 
 use crate::node::core::NodeCore;
 use crate::node::reports::FRESH;
+use crate::node::status::Recorded;
 use crate::platform::clock::Clock;
 use onward_node::alarms::ClusterAlarm;
 use onward_node::{ClusterStatus, Member, Role};
-use onward_statemachine::{standby, upgrades};
+use onward_statemachine::standby;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
@@ -64,11 +65,11 @@ fn lagging(core: &NodeCore, status: &ClusterStatus, observer: &Member) -> Option
 }
 
 /// All notes. In the middle of an upgrade, members know different levels, and nothing is wrong.
-pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
+pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus, recorded: &Recorded) -> Vec<String> {
     if status.role != Role::Leader {
         return Vec::new();
     }
-    if let Some(upgrade) = core.state.read(upgrades::get)
+    if let Some(upgrade) = &recorded.upgrade
         && !upgrade.phase.is_final()
     {
         return vec![format!(
@@ -79,8 +80,8 @@ pub(crate) fn notes(core: &NodeCore, status: &ClusterStatus) -> Vec<String> {
     // A new leader has yet to hear the reports of its members.
     let heard_out = core.last_contact.for_how_long(status.term, core.id()) > FRESH;
     let (level, max) = (status.feature_level, status.feature_level_max);
-    let by_setting = core
-        .feature_level_hold()
+    let by_setting = recorded
+        .feature_level_hold
         .and_then(|hold| held_by_setting(level, max, hold));
     let by_members = held_down(level, max, &Vec::from_iter(status.servers().cloned()), heard_out);
     by_setting.into_iter().chain(by_members).collect()

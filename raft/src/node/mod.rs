@@ -232,7 +232,7 @@ impl Node {
 
     /// Looks at the cluster.
     pub fn cluster(&self) -> Arc<dyn Cluster> {
-        Arc::new(NodeCluster(self.core.clone()))
+        Arc::new(NodeCluster::new(self.core.clone()))
     }
 
     /// Takes backups of this node's replica.

@@ -4,31 +4,76 @@ use crate::membership::standby::Roles;
 use crate::node::core::NodeCore;
 use crate::node::disk_space::{Measured, Stage};
 use crate::node::{alarms, metrics};
-use crate::types::{PeerNode, TypeConfig, revision_of};
+use crate::types::{PeerNode, StoredMembership, TypeConfig, revision_of};
 use onward_node::alarms::ServerAlarm;
 use onward_node::membership::{Activation, Change, ChangeError, Changed, JoinStep, UnderWay};
 use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
-use onward_statemachine::{NodeId, Revision, history, retention, system};
+use onward_statemachine::{Millis, NodeId, Revision, history, retention, standby, system, upgrades};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::{Arc, Mutex, PoisonError};
 
 /// The cluster as one node sees it.
-pub(crate) struct NodeCluster(pub(crate) Arc<NodeCore>);
+pub(crate) struct NodeCluster(Arc<NodeCore>, Mutex<Option<Arc<Recorded>>>);
+
+/// What a status needs from the state. Every applier pass requests a status, so this is read once per revision.
+pub(crate) struct Recorded {
+    applied: Revision,
+    membership: Option<Arc<StoredMembership>>,
+    standby: standby::Standby,
+    log_time: Millis,
+    feature_level: u32,
+    oldest: Revision,
+    journal_bytes: Option<u64>,
+    pub(super) upgrade: Option<upgrades::Upgrade>,
+    pub(super) feature_level_hold: Option<u32>,
+}
+
+impl NodeCluster {
+    pub(crate) fn new(core: Arc<NodeCore>) -> Self {
+        NodeCluster(core, Mutex::default())
+    }
+
+    fn recorded(&self) -> Arc<Recorded> {
+        let NodeCluster(core, last) = self;
+        let last = || last.lock().unwrap_or_else(PoisonError::into_inner);
+        // Read before the rest, which is then at least as new.
+        let applied = core.state.applied();
+        if let Some(current) = last().clone().filter(|it| it.applied == applied) {
+            return current;
+        }
+        let membership = core.state.membership().ok().map(Arc::new);
+        let feature_level_hold = core.feature_level_hold();
+        let recorded = Arc::new(core.state.read(|view| {
+            Ok(Recorded {
+                applied,
+                membership,
+                standby: standby::get(view)?,
+                log_time: system::clock(view)?.now,
+                feature_level: system::gate(view)?.feature_level,
+                oldest: history::oldest(view)?,
+                journal_bytes: retention::size(view)?.map(|size| size.kept()),
+                upgrade: upgrades::get(view)?,
+                feature_level_hold,
+            })
+        }));
+        *last() = Some(Arc::clone(&recorded));
+        recorded
+    }
+}
 
 impl Cluster for NodeCluster {
     fn status(&self) -> ClusterStatus {
         let core = &self.0;
-        // Read before the membership, which is then at least as new.
-        let applied = core.state.applied();
+        let recorded = self.recorded();
         let metrics = core.raft.metrics();
         let mut metrics = metrics.borrow_watched().clone();
-        if let Ok(known) = core.state.membership()
+        if let Some(known) = &recorded.membership
             && known.log_id() > metrics.membership_config.log_id()
         {
-            metrics.membership_config = Arc::new(known);
+            metrics.membership_config = Arc::clone(known);
         }
         let membership = metrics.membership_config.membership();
         let voters: BTreeSet<u64> = membership.voter_ids().collect();
@@ -38,19 +83,10 @@ impl Cluster for NodeCluster {
             ServerState::Learner => Role::Learner,
             ServerState::Follower | ServerState::Shutdown => Role::Follower,
         };
-        let roles = core.roles(membership);
+        let roles = Roles::of(membership, &recorded.standby);
         let (observers, members) = members(core, &metrics, &voters)
             .into_iter()
             .partition(|member| roles.observers.contains(&member.id.0));
-        let (log_time, gate, oldest, journal) = core.state.read(|view| {
-            let now = system::clock(view)?.now;
-            Ok((
-                now,
-                system::gate(view)?,
-                history::oldest(view)?,
-                retention::size(view)?,
-            ))
-        });
         let mut status = ClusterStatus {
             alarms: Vec::new(),
             notes: Vec::new(),
@@ -62,21 +98,21 @@ impl Cluster for NodeCluster {
             term: metrics.current_term,
             last_log: Revision(metrics.last_log_index.unwrap_or(0)),
             committed: revision_of(metrics.cluster_committed.max(metrics.local_committed).as_ref()),
-            applied,
+            applied: recorded.applied,
             snapshot: revision_of(metrics.snapshot.as_ref()),
             first_log: Revision(core.log.first_index()),
-            log_time,
-            oldest,
-            journal_bytes: journal.map(|size| size.kept()),
+            log_time: recorded.log_time,
+            oldest: recorded.oldest,
+            journal_bytes: recorded.journal_bytes,
             members,
             observers,
             healthy: is_healthy(core, &metrics),
             under_way: under_way(core, &metrics, &roles),
-            feature_level: gate.feature_level,
+            feature_level: recorded.feature_level,
             feature_level_max: system::supported_level(),
         };
         status.alarms = alarms::of(core, &status);
-        status.notes = alarms::notes(core, &status);
+        status.notes = alarms::notes(core, &status, &recorded);
         status
     }
 

@@ -165,8 +165,10 @@ impl Autoscaler {
 }
 
 fn is_managed(app: &App) -> bool {
-    let has_web = app.processes.first().is_some_and(|process| process.name.is_web());
-    app.running && app.serving.release.is_some() && has_web && (app.scale.is_some() || app.scaling.is_some())
+    (app.scale.is_some() || app.scaling.is_some())
+        && app.running
+        && app.serving.release.is_some()
+        && app.processes.first().is_some_and(|process| process.name.is_web())
 }
 
 impl Applier for Autoscaler {
