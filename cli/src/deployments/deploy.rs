@@ -250,6 +250,9 @@ pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
         _ => session.client.app_cancel(app).await?,
     };
     let serving = serving(session, app).await;
+    session.output.message(
+        "note: canceling keeps the app's source and configuration, so the next deploy uses them again",
+    );
     session.output.done(&cancelled, |cancelled| {
         let number = cancelled.value.rollout;
         format!("{app}: rollout {number} canceled; {serving}")

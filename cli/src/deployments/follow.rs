@@ -101,7 +101,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
                     clear(session);
                     session.output.message(&format!(
                         "{app}: rollout paused after the first replica; run `onward deploy {app} --resume` \
-                         to continue or `onward deploy {app} --cancel` to roll back"
+                         to continue or `onward deploy {app} --cancel` to return to the previous release"
                     ));
                     return Ok(());
                 }

@@ -146,11 +146,17 @@ async fn set(
     };
     let read = app.read(Fresh::default(), |view| {
         let serves = instances::serving(view, &name)?.is_some_and(|serving| serving.release.is_some());
-        let modified = apps::get(view, &name)?.map(|row| row.modified);
-        Ok((
-            instances::effect_of(view, &name, &spec)?,
-            modified.filter(|_| serves),
-        ))
+        let stored = apps::get(view, &name)?;
+        let modified = stored.as_ref().map(|row| row.modified);
+        let in_json = |spec: &apps::Spec| -> Spec { spec.clone().convert() };
+        let is_repeated = stored.is_some_and(|row| in_json(&row.spec) == in_json(&spec));
+        // A request that is repeated after a failed rollout must not succeed without one.
+        let effect = if is_repeated {
+            instances::pending_effect(view, &name, &spec)?
+        } else {
+            instances::effect_of(view, &name, &spec)?
+        };
+        Ok((effect, modified.filter(|_| serves)))
     });
     let (effect, serving) = read.await?.value;
     let is_released = deploy && effect == Effect::Release && serving.is_some();

@@ -259,8 +259,15 @@ fn next_deadline(view: &dyn View, name: &Name, serving: &Serving) -> Result<Opti
 
 /// What it takes for a new declaration of an app to take effect.
 pub fn effect_of(view: &dyn View, name: &Name, spec: &Spec) -> Result<Effect, Fault> {
-    let is_live = apps::get(view, name)?.is_some_and(|app| app.spec.runs_as(spec));
-    if is_live || !needs_deploy(view, name, spec)? {
+    if apps::get(view, name)?.is_some_and(|app| app.spec.runs_as(spec)) {
+        return Ok(Effect::Live);
+    }
+    pending_effect(view, name, spec)
+}
+
+/// As [`effect_of`], including earlier changes that were saved but never rolled out.
+pub fn pending_effect(view: &dyn View, name: &Name, spec: &Spec) -> Result<Effect, Fault> {
+    if !needs_deploy(view, name, spec)? {
         return Ok(Effect::Live);
     }
     let is_built = releases::newest(view, name)?.is_some_and(|(_, release)| release.spec.is_built_as(spec));
