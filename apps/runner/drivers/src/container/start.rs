@@ -304,6 +304,15 @@ impl ContainerDriver {
                     .limits
                     .memory_for(order.container.memory_mib)
                     .map(|mib| i64::from(mib) << 20),
+                // The default of 64 MB fails PostgreSQL's parallel queries. Pages count toward the memory limit once used.
+                shm_size: Some(
+                    i64::from(
+                        order
+                            .limits
+                            .memory_for(order.container.memory_mib)
+                            .map_or(1024, |mib| (mib / 2).max(64)),
+                    ) << 20,
+                ),
                 pids_limit: Some(order.limits.pids.into()),
                 // The same request as `docker run --gpus device=UUID`.
                 device_requests: (!order.gpus.is_empty()).then(|| {
