@@ -341,6 +341,8 @@ pub const PUBLISHED_PORTS: u8 = 0x96;
 pub const SERVED_ROUTES: u8 = 0x97;
 /// How many apps and releases refer to a secret or a file, by object.
 pub const APP_REFERENCES: u8 = 0x98;
+/// The options of add-ons, by (app, kind).
+pub const ADDON_OPTIONS: u8 = 0x99;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

@@ -1,4 +1,6 @@
 //! Add-ons with real servers.
 
+mod backups;
 pub mod hooks;
+mod options;
 pub mod postgres;

@@ -26,10 +26,17 @@ pub fn service_app(cluster: &Cluster, app: &str) -> String {
         .to_owned()
 }
 
+/// Returns the number of the new backup.
+pub fn back_up(cluster: &Cluster, app: &str) -> String {
+    json(cluster, &format!("addon backup {app} postgres"))["backups"][0]["backup"].to_string()
+}
+
 /// Replaces the built-in hook.
 fn install_hook(cluster: &Cluster, script: &str) {
     let hooks = cluster.dir.path().join("hooks/addons");
     std::fs::create_dir_all(&hooks).expect("writable");
+    let common = include_str!("../../appliers/deployments/hooks/common.sh");
+    let script = script.replace(r#". "${0%/*}/common.sh""#, common);
     std::fs::write(hooks.join("postgres"), script).expect("writable");
     std::fs::set_permissions(hooks.join("postgres"), PermissionsExt::from_mode(0o755)).expect("writable");
 }
@@ -145,7 +152,16 @@ fn an_import_can_be_undone_after_later_backups() {
     for _ in 0..3 {
         told(&cluster, "addon backup shop postgres");
     }
-    let backups = || json(&cluster, "addon backups shop postgres")["backups"].clone();
+    let backups = || {
+        let listed = json(&cluster, "addon backups shop postgres");
+        Vec::from_iter(
+            listed["backups"]
+                .as_array()
+                .expect("a list")
+                .iter()
+                .map(|it| it["backup"].clone()),
+        )
+    };
     let before = backups();
     cluster.refusal(&["addon", "import", "shop", "postgres", &dump, "--yes"]);
     assert_eq!(backups(), before);
@@ -180,30 +196,39 @@ fn a_dump_that_cannot_be_loaded_leaves_the_database_as_it_was() {
         });
         home(&cluster, &service_app(&cluster, app));
         sql(&cluster, app, "CREATE TABLE orders AS SELECT 1 AS id");
-        told(&cluster, &format!("addon backup {app} postgres"));
-        // A dump is loaded with an empty search path, in which this check fails.
+        let good = back_up(&cluster, app);
+        // A dump is loaded with a setting under which this check fails.
         sql(
             &cluster,
             app,
-            "CREATE FUNCTION valid(int) RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM orders; RETURN true; END'; \
-             ALTER TABLE orders ADD CHECK (valid(id))",
+            "ALTER TABLE orders ADD CONSTRAINT odd CHECK (current_setting('check_function_bodies')::bool)",
         );
-        told(&cluster, &format!("addon backup {app} postgres"));
+        // A server with a tablespace is dumped.
         sql(
             &cluster,
             app,
-            "ALTER TABLE orders DROP CONSTRAINT orders_id_check; INSERT INTO orders VALUES (2)",
+            r"\! mkdir $DATA_DIR/postgres/data/pg_tblspc/unused",
+        );
+        let bad = back_up(&cluster, app);
+        sql(
+            &cluster,
+            app,
+            "ALTER TABLE orders DROP CONSTRAINT odd; INSERT INTO orders VALUES (2)",
         );
 
-        let refusal = cluster.refusal(&["addon", "restore", app, "postgres", "2", "--yes"]);
-        assert!(refusal.contains("does not exist"), "{refusal}");
+        let refusal = cluster.refusal(&["addon", "verify", app, "postgres"]);
+        assert!(refusal.contains("violates check"), "{refusal}");
+        let alarms = json(&cluster, "alarm list").to_string();
+        assert!(alarms.contains(&format!("app/{app}:verification")), "{alarms}");
+        let refusal = cluster.refusal(&["addon", "restore", app, "postgres", &bad, "--yes"]);
+        assert!(refusal.contains("violates check"), "{refusal}");
         assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "2");
         assert_eq!(
             json(&cluster, &format!("addon list {app}"))["addons"][0]["health"],
             "degraded"
         );
 
-        told(&cluster, &format!("addon restore {app} postgres 1 --yes"));
+        told(&cluster, &format!("addon restore {app} postgres {good} --yes"));
         assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "1");
         told(&cluster, &format!("addon restore {app} postgres --undo --yes"));
         assert_eq!(sql(&cluster, app, "SELECT max(id) FROM orders"), "2");
@@ -231,7 +256,7 @@ fn an_interrupted_restore_of_an_external_database_is_reported_and_never_repeated
     let directory = open_folder();
     let calls = directory.path().join("calls");
     let hang = format!(
-        "restore() {{\n    echo call >>{}\n    exec sleep 60\n",
+        "restore() {{\n[ $ADDON_MODE = managed ] || {{ echo call >>{}; exec sleep 60; }}\n",
         calls.display()
     );
     let hook = include_str!("../../appliers/deployments/hooks/postgres");
@@ -263,7 +288,9 @@ fn an_interrupted_restore_of_an_external_database_is_reported_and_never_repeated
     let backups = || json(&cluster, &format!("app backups {service}"));
     eventually("the restore has failed", || backups()["failure"].is_string());
     assert!(
-        backups()["failure"].to_string().contains("restore backup 2"),
+        backups()["failure"]
+            .to_string()
+            .contains(&format!("restore backup {}", backups()["backups"][0]["backup"])),
         "{}",
         backups()
     );

@@ -1,14 +1,14 @@
 //! `/v1/addons` and `/v1/apps/{app}/addons`: the databases and other services of apps.
 
-use crate::convert::ConvertFrom;
+use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{QUERY_INVALID, codes};
-use crate::server::request::{Call, Fresh, OptionalParams, Params, Path};
-use crate::wire::addons::{Addon, AddonState, Addons};
+use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path};
+use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons};
 use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::addons::{self, Id, State};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -35,6 +35,8 @@ codes!(addons::Refusal {
     Required => 409 "addon_required",
     /// A status report about the add-on is outdated.
     Stale => 409 "addon_stale",
+    /// An option of the add-on is invalid, or cannot be changed.
+    Option => 400 "addon_option",
 });
 
 endpoints! {
@@ -43,6 +45,8 @@ endpoints! {
     ADDON_LIST => list, Some(Read, App), query<ListAddons>, answer<Addons>;
     /// Create an add-on for an app, or repair it
     ADDON_ADD => add, Named(Write, App), writes, query<AddAddon>, done;
+    /// Replace the options of an add-on, or create it with them
+    ADDON_CONFIGURE => configure, Named(Write, App), writes, query<AddAddon>, body<AddonOptions>, done;
     /// Delete an add-on with its data and backups
     ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
 }
@@ -94,7 +98,10 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     if backups.restoring.is_some() || directories.load().is_some() {
         return Ok(("restoring", None));
     }
-    let failure = backups.failure.map(|(_, reason)| reason);
+    let unrestorable = directories
+        .unrestorable
+        .map(|backup| format!("backup {backup} failed its verification"));
+    let failure = backups.failure.map(|(_, reason)| reason).or(unrestorable);
     let serving = instances::serving(view, name)?.unwrap_or_default();
     let app = apps::get(view, name)?;
     if let Some(id) = recovery::withheld_addon(view, name)? {
@@ -169,7 +176,19 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         }
         _ => false,
     };
+    let configuration = addons::configuration(view, &id)?;
+    let (backups, directories) = match service {
+        Some(service) => (
+            data::backups(view, &service.app)?,
+            data::directories(view, &service.app)?,
+        ),
+        None => Default::default(),
+    };
     Ok(Addon {
+        options: configuration.applied.convert(),
+        options_error: configuration.error,
+        backed_up_at: backups.kept.last().map(|it| time(it.at)),
+        verified_at: directories.last_verified().map(|(_, it)| time(it.at)),
         stuck,
         health,
         health_reason,
@@ -207,6 +226,29 @@ async fn add(
     app.propose(call, Command::Addons(command)).await?.answer()
 }
 
+async fn configure(
+    app: App,
+    Path((name, kind)): Path<(String, String)>,
+    call: Call,
+    OptionalParams(AddAddon { deploy }): OptionalParams<AddAddon>,
+    Json(options): Json<AddonOptions>,
+) -> Answer {
+    let id = Id {
+        app: Name(name),
+        kind,
+    };
+    crate::secrets::routes::wait_for_first_key(&app).await;
+    let options = Box::new(options.convert());
+    let mut commands = vec![Command::Addons(addons::Command::Configure {
+        id: id.clone(),
+        options,
+    })];
+    if deploy == Some(true) {
+        commands.push(Command::Addons(addons::Command::AddAndDeploy { id }));
+    }
+    app.propose_together(call, commands).await?.answer()
+}
+
 async fn remove(
     app: App,
     Path((name, kind)): Path<(String, String)>,
@@ -227,12 +269,40 @@ async fn remove(
     app.propose(call, Command::Addons(command)).await?.answer()
 }
 
+impl ConvertFrom<AddonOptions> for addons::Options {
+    fn convert_from(options: AddonOptions) -> Self {
+        addons::Options {
+            version: options.version,
+            image: options.image,
+            locale: options.locale,
+            extensions: options.extensions,
+            memory_mib: options.memory_mib,
+            settings: options.settings,
+        }
+    }
+}
+
+impl ConvertFrom<addons::Options> for AddonOptions {
+    fn convert_from(options: addons::Options) -> Self {
+        AddonOptions {
+            version: options.version,
+            image: options.image,
+            locale: options.locale,
+            extensions: options.extensions,
+            memory_mib: options.memory_mib,
+            settings: options.settings,
+        }
+    }
+}
+
 impl ConvertFrom<addons::Event> for Event {
     fn convert_from(event: addons::Event) -> Self {
         let Id { app, kind } = event.id().clone();
         let (step, reason) = match event {
             addons::Event::Requested { .. } => ("requested", None),
             addons::Event::DeployRequested { .. } => ("deploy_requested", None),
+            addons::Event::OptionsRequested { .. } => ("options_requested", None),
+            addons::Event::OptionsRefused { reason, .. } => ("options_refused", Some(reason)),
             addons::Event::Assigned { .. } => ("assigned", None),
             addons::Event::Ready { .. } => ("ready", None),
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),

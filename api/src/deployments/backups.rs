@@ -11,7 +11,9 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::{BODY_INVALID, Coded, NOT_FOUND, Problem};
 use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
-use crate::wire::app_data::{Backup, Backups, Import, Imported, Move, Restore, RestoreStep, Restoring};
+use crate::wire::app_data::{
+    Backup, Backups, Import, Imported, Move, Restore, RestoreStep, Restoring, Verification,
+};
 use crate::wire::latest::apps::Event;
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
@@ -47,6 +49,19 @@ fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Resto
     })
 }
 
+fn verification(result: &data::Verification) -> Verification {
+    let outcome = match result.outcome {
+        data::VerifyOutcome::Verified => "verified",
+        data::VerifyOutcome::Failed => "failed",
+        data::VerifyOutcome::Skipped | data::VerifyOutcome::Interrupted => "skipped",
+    };
+    Verification {
+        outcome: outcome.to_owned(),
+        details: result.details.clone(),
+        at: time(result.at),
+    }
+}
+
 fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::Directories) -> Backups {
     let backup = |it: &data::Backup| Backup {
         backup: it.number,
@@ -54,6 +69,7 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
         by_command: it.is_dump,
         node: it.node.0,
         made_at: time(it.at),
+        verification: directories.verifications.get(&it.number).map(verification),
         protected: directories.final_backups.contains(&it.number),
         rejected: directories.rejected_backups.contains(&it.number),
     };
@@ -76,6 +92,7 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
             unchanged: it.outcome == data::LoadOutcome::Rejected,
             details: it.details.clone(),
         }),
+        verifying: directories.verifying.map(|it| it.backup),
         can_undo,
         undo_backup,
     }
@@ -117,6 +134,8 @@ endpoints! {
 
     /// Download a backup of an app's data, as a gzip-compressed tar archive
     APP_BACKUP_GET => download, Named(Write, App), document("application/octet-stream");
+    /// Test whether a backup of an add-on restores
+    APP_BACKUP_VERIFY => verify, Named(Write, App), writes, done;
     /// Delete a backup of an app's data
     APP_BACKUP_DELETE => delete, Named(Write, App), writes, done;
     /// Restore another app's backup, or an uploaded one, into an app (stops and restarts the app)
@@ -146,6 +165,13 @@ async fn propose(app: &App, call: Call, name: String, command: BackupCommand) ->
 
 async fn delete(app: App, Path((name, text)): Path<(String, String)>, call: Call) -> Answer {
     let command = DirectoryCommand::DeleteBackup {
+        backup: number(&text)?,
+    };
+    app.propose(call, command.on(&Name(name))).await?.answer()
+}
+
+async fn verify(app: App, Path((name, text)): Path<(String, String)>, call: Call) -> Answer {
+    let command = DirectoryCommand::Verify {
         backup: number(&text)?,
     };
     app.propose(call, command.on(&Name(name))).await?.answer()

@@ -24,11 +24,19 @@ pub(crate) struct Census {
 #[derive(Default)]
 pub(crate) struct AppEntry {
     pub exists: bool,
+    /// `None` unless it has data that should be backed up.
+    pub backups: Option<BackupTimes>,
     pub condition: Option<Condition>,
     pub alarms: Vec<AppAlarm>,
     /// The alarms about its configuration, which also depend on the apps with which it has one of `shared_names` in common.
     pub broken_rules: Vec<AppAlarm>,
     pub shared_names: BTreeSet<String>,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct BackupTimes {
+    pub stored: Option<onward_statemachine::Millis>,
+    pub verified: Option<onward_statemachine::Millis>,
 }
 
 #[derive(Default)]

@@ -2,7 +2,7 @@
 
 use crate::deployments::apps::condition;
 use crate::deployments::{data as data_alarms, jobs};
-use crate::server::census::AppEntry;
+use crate::server::census::{AppEntry, BackupTimes};
 use onward_formats::reason::without_output;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::{self, App, Name, Rules};
@@ -64,7 +64,19 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     entry
         .alarms
         .extend(data_alarms::stray_data(view, app, &directories)?);
-    if let Some((_, reason)) = data::backups(view, app)?.failure {
+    if let Some((backup, id)) = directories.unrestorable.zip(addons::served_by(view, app)?) {
+        entry.alarms.push(AppAlarm::BackupUnrestorable {
+            app: id.app,
+            addon: id.kind,
+            backup,
+        });
+    }
+    let backups = data::backups(view, app)?;
+    let times = BackupTimes {
+        stored: directories.failover_backup(&backups).map(|it| it.at),
+        verified: directories.last_verified().map(|(_, it)| it.at),
+    };
+    if let Some((_, reason)) = backups.failure {
         let reason = first_line(without_output(&reason));
         entry.alarms.push(AppAlarm::BackupFailed {
             app: app.clone(),
@@ -82,6 +94,8 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     }
     let Some(row) = row else { return Ok(entry) };
     entry.exists = true;
+    let is_wanted = row.spec.backup.scheduled || row.spec.backup.every_s.is_some();
+    entry.backups = (data.is_some() && is_wanted && !row.deleting).then_some(times);
     entry.condition = instances::condition(view, app, row)?;
     // An app that waits for its data already has an alarm for that.
     if let Some(condition) = &entry.condition

@@ -7,6 +7,7 @@ use crate::access::derived_keys;
 use crate::deployments::{agents, pools};
 use crate::server::answer::ReadResult;
 use crate::server::app::{App, blocking};
+use crate::server::census::BackupTimes;
 use crate::server::census::{Census, Machines};
 use crate::server::problem::Problem;
 use crate::server::request::Fresh;
@@ -43,6 +44,12 @@ pub(crate) struct Count<'a> {
 }
 
 impl<'a> Count<'a> {
+    /// The apps whose data should be backed up.
+    pub(super) fn backups(&self) -> impl Iterator<Item = (&'a Name, BackupTimes)> + use<'a> {
+        let entries = self.census.apps.iter();
+        entries.filter_map(|(app, entry)| Some((app, entry.backups?)))
+    }
+
     pub(crate) fn conditions(&self) -> Vec<(&'a Name, &'a Condition)> {
         let entries = self.census.apps.iter();
         entries

@@ -12,6 +12,7 @@ use onward_statemachine::{Fault, View};
 /// The metrics of the state, and of the alarms that only this server knows.
 pub(crate) fn metrics(view: &dyn View, mut count: Count<'_>, own: &[Alarm]) -> Result<Vec<Metric>, Fault> {
     let mut all = condition::metrics(&count.conditions());
+    all.extend(of_backups(&count));
     // Metrics only count the alarm about tokens, so it is the same for every caller.
     let tokens = endings::alarm(&AuthorizedView::whole(view), count.now)?;
     count.alarms.extend(
@@ -22,6 +23,26 @@ pub(crate) fn metrics(view: &dyn View, mut count: Count<'_>, own: &[Alarm]) -> R
     count.summary.alarms = abridged(count.alarms);
     all.extend(of_summary(&count.summary));
     Ok(all)
+}
+
+fn of_backups(count: &Count<'_>) -> Vec<Metric> {
+    let stored = count.backups().map(|(app, times)| {
+        Metric::new(
+            "onward_app_backup_timestamp_seconds",
+            "When the latest backup of the app's data was stored, in Unix time; 0 if there is none.",
+            Reading::Gauge(times.stored.unwrap_or_default().0 / 1000),
+        )
+        .labelled("app", app)
+    });
+    let verified = count.backups().filter_map(|(app, times)| {
+        let metric = Metric::new(
+            "onward_app_backup_verified_timestamp_seconds",
+            "When a backup of the add-on that this app runs last passed its verification, in Unix time.",
+            Reading::Gauge(times.verified?.0 / 1000),
+        );
+        Some(metric.labelled("app", app))
+    });
+    stored.chain(verified).collect()
 }
 
 fn of_summary(summary: &Summary) -> Vec<Metric> {

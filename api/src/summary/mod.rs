@@ -8,6 +8,7 @@ mod servers;
 
 use crate::access::endings;
 use crate::access::exposure::is_reachable;
+use crate::server::access::Kind;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
@@ -85,9 +86,26 @@ pub(crate) async fn of_state(
                 .alarms
                 .extend(endings::alarm(view, count.now)?.map(|alarm| alarm.describe()));
         }
+        let visible = count
+            .backups()
+            .filter(|(app, times)| times.stored.is_none() && view.may_read(Kind::App, app.0.as_bytes()));
+        let note = backup_note(&Vec::from_iter(visible.map(|(app, _)| app.0.as_str())));
+        count.summary.notes.extend(note);
         Ok((count.summary, count.alarms))
     });
     counted.await
+}
+
+fn backup_note(apps: &[&str]) -> Option<String> {
+    const NAMED_MAX: usize = 10;
+    let first = apps.first()?;
+    let mut names = apps[..apps.len().min(NAMED_MAX)].join(", ");
+    if apps.len() > NAMED_MAX {
+        names += &format!(" and {} more", apps.len() - NAMED_MAX);
+    }
+    Some(format!(
+        "data without a backup: {names}; run `onward app backup {first}`, or set `backup.every_s`"
+    ))
 }
 
 async fn summary(app: App, Params(Read { fresh }): Params<Read>) -> Answer {

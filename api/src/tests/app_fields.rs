@@ -103,7 +103,12 @@ fn changes() -> Vec<(&'static str, &'static str, Value, Value)> {
         ),
         ("hung_after_s", "nothing", json!(77), none()),
         ("log_requests", "nothing", json!(true), none()),
-        ("backup", "nothing", json!({"keep": 9}), none()),
+        (
+            "backup",
+            "nothing",
+            json!({"keep": 9, "keep_daily": 7, "keep_weekly": 4}),
+            none(),
+        ),
         (
             "route_options",
             "nothing",
@@ -374,4 +379,23 @@ async fn a_change_and_its_release_succeed_or_fail_together() {
         .ok();
     assert_eq!(queued["rollout"], 2);
     assert_ne!(site.declared().await, before);
+}
+
+#[tokio::test]
+async fn a_repeated_change_is_rolled_out_unless_it_already_is() {
+    let site = Site::new();
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
+        .await;
+    site.json("PUT", "/v1/apps/web", &spec_with(&json!({})))
+        .await
+        .ok();
+    site.deploy_web().await;
+    let spec = spec_with(&json!({"env": {"A": "9"}}));
+    for (deploy, rollout) in [(false, None), (true, Some(2)), (true, None)] {
+        let done = site
+            .json("PUT", &format!("/v1/apps/web?deploy={deploy}"), &spec)
+            .await
+            .ok();
+        assert_eq!(done["rollout"].as_u64(), rollout);
+    }
 }

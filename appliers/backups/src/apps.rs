@@ -17,7 +17,8 @@ pub(crate) async fn back_up(pass: &Pass, interval: Duration) {
     // A backup that fails is tried again soon, and needs no new ones.
     let fresh = Millis(pass.now().0.saturating_sub(interval.as_millis() as u64 / 2));
     let apps = pass.read(|view| due(view, fresh));
-    for app in apps.iter().cloned() {
+    let is_asked = |app| pass.read(|view| data::backups(view, app)).asked.is_some();
+    for app in Vec::from_iter(apps.iter().filter(|app| !is_asked(*app)).cloned()) {
         let ask = data::Command::Backups {
             app,
             command: BackupCommand::Ask,
@@ -27,7 +28,6 @@ pub(crate) async fn back_up(pass: &Pass, interval: Duration) {
         }
     }
     let give_up = Instant::now() + PATIENCE.min(interval / 2);
-    let is_asked = |app| pass.read(|view| data::backups(view, app)).asked.is_some();
     while apps.iter().any(is_asked) && Instant::now() < give_up {
         tokio::time::sleep(LOOK).await;
     }

@@ -3,6 +3,7 @@
 use crate::desired::Usage;
 use crate::schedules::{self, Scheduled};
 use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Scale};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::data::{self, Backups, Data};
@@ -51,6 +52,8 @@ pub(crate) struct App {
     pub(crate) directories: data::Directories,
     /// Whether it is the client of an external database, and so has no data of its own.
     pub(crate) is_external: bool,
+    /// For a service app, the add-on.
+    pub(crate) addon: Option<Box<addons::Addon>>,
     /// Whether any job of it has ever been started.
     pub(crate) has_job_history: bool,
     pub(crate) backup: apps::Backup,
@@ -203,6 +206,10 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
         running: row.running && !row.deleting && !backups.holds_app(),
         backups,
         directories: data::directories(view, name)?,
+        addon: match addons::served_by(view, name)? {
+            Some(id) => addons::get(view, &id)?.map(Box::new),
+            None => None,
+        },
         is_external: data::is_external(view, name)?,
         backup: row.spec.backup.clone(),
         deleting: row.deleting,

@@ -82,8 +82,19 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
             with_quoted(failure)
         ));
     }
+    let mut tested = found
+        .value
+        .backups
+        .iter()
+        .filter_map(|it| Some((it.backup, it.verification.as_ref()?)));
+    if let Some((number, result)) = tested.next().filter(|(_, it)| it.outcome != "verified") {
+        session.output.message(&not_verified(&app, number, result));
+    }
     session.output.show(&found, |found| {
-        let mut table = Table::new(&["BACKUP", "CREATED", "SIZE", "METHOD", "NODE", "NOTE"], &[]);
+        let mut table = Table::new(
+            &["BACKUP", "CREATED", "SIZE", "METHOD", "NODE", "VERIFIED", "NOTE"],
+            &["CONTENTS"],
+        );
         let is_default_older = found.value.backups.first().map(|it| it.backup) != found.value.default_backup;
         for backup in &found.value.backups {
             table.push(vec![
@@ -97,6 +108,11 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
                 }),
                 // An upload comes from no node.
                 Cell::maybe((backup.node != 0).then_some(backup.node)),
+                match &backup.verification {
+                    _ if found.value.verifying == Some(backup.backup) => Cell::from("in progress"),
+                    Some(it) if it.outcome == "verified" => Cell::from(exact(it.at)),
+                    other => Cell::maybe(other.as_ref().map(|it| &it.outcome)),
+                },
                 Cell::maybe(if found.value.undo_backup == Some(backup.backup) {
                     Some("restored by --undo")
                 } else if found.value.default_backup == Some(backup.backup) && is_default_older {
@@ -108,10 +124,63 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
                 } else {
                     backup.protected.then_some("last backup of replaced data")
                 }),
+                Cell::maybe(
+                    backup
+                        .verification
+                        .as_ref()
+                        .filter(|it| it.outcome == "verified")
+                        .map(|it| &it.details),
+                ),
             ]);
         }
         table
     })
+}
+
+fn not_verified(app: &str, number: u64, result: &app_data::Verification) -> String {
+    let verdict = if result.outcome == "failed" {
+        "failed its verification"
+    } else {
+        "cannot be verified"
+    };
+    format!(
+        "backup {number} of app `{app}` {verdict}: {}",
+        with_quoted(&result.details)
+    )
+}
+
+pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<u64>) -> Result {
+    // The default backup may be the one in progress.
+    let listed = session.client.app_backups(app).await?;
+    wait(session, app, listed.revision).await?;
+    let before = backup_files::find(session, app, backup).await?;
+    let number = before.backup;
+    let requested = session.client.app_backup_verify(app, number).await?.revision;
+    session
+        .output
+        .message(&format!("{app}: verifying backup {number}"));
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(requested));
+    let mut found = client.app_backups(app).await?.value;
+    while found.verifying == Some(number) {
+        tokio::time::sleep(LOOK_EVERY).await;
+        found = client.app_backups(app).await?.value;
+    }
+    let after = found
+        .backups
+        .into_iter()
+        .find(|it| it.backup == number && it.verification != before.verification);
+    match after.and_then(|it| it.verification) {
+        Some(result) if result.outcome == "verified" => session.output.done(&result, |result| {
+            format!("{app}: backup {number} restores: {}", printable(&result.details))
+        }),
+        Some(result) => Err(Failure::Refused(not_verified(app, number, &result))),
+        None => Err(Failure::Refused(format!(
+            "the verification of backup {number} did not finish; run the command again"
+        ))),
+    }
 }
 
 /// Takes a backup, which is the first in the result.

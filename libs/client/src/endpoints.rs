@@ -108,6 +108,7 @@ declare! {
 
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
+    ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
     ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";
 
     APP_BACKUP_GET = GET "/v1/apps/{app}/backups/{number}";
@@ -122,6 +123,7 @@ declare! {
     APP_DATA_COPIES = GET "/v1/apps/{app}/data/copies";
     APP_DATA_COPY_USE = POST "/v1/apps/{app}/data/copies/{copy}/use";
     APP_DATA_COPY_DELETE = DELETE "/v1/apps/{app}/data/copies/{copy}";
+    APP_BACKUP_VERIFY = POST "/v1/apps/{app}/backups/{number}/verify";
     APP_BACKUP_DELETE = DELETE "/v1/apps/{app}/backups/{number}";
     NODE_DATA = GET "/v1/nodes/{node}/data";
     NODE_EVACUATE = POST "/v1/nodes/{node}/evacuate";

@@ -208,6 +208,13 @@ alarms! {
             .fix("back_up", "Back up now")
     }
 
+    /// A backup of an add-on failed its verification, and no later one has passed.
+    BackupUnrestorable { app: Name, addon: String, backup: u64 } ("verification", "apps", Critical, "addon-backups.md#verification") {
+        about(App, app, format!("backup {backup} of add-on `{addon}` of app `{app}` failed its verification, and may not restore"))
+            .key(addon)
+            .command("; see ", format!("addon backups {app} {addon}"))
+    }
+
     /// Creating, repairing or removing an add-on failed.
     AddonFailed { app: Name, addon: String, reason: String } ("addon", "apps", Warning, "addons.md") {
         about(App, app, format!("add-on `{addon}` of app `{app}` failed: {reason}"))

@@ -89,6 +89,11 @@ enum Field {
     Reserve(BTreeMap<ProcessName, apps::Reserve>),
     /// Completes `Jobs`, which comes first.
     JobQueues(BTreeMap<String, QueueOptions>),
+    /// Completes `Backup`, which comes first.
+    BackupRetention {
+        daily: u32,
+        weekly: u32,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -207,6 +212,16 @@ fn scaling_fields(spec: &apps::Spec) -> Vec<Field> {
     fields.into_iter().flatten().collect()
 }
 
+/// The field of [`deployments::data::DIRECTORIES_FEATURE_LEVEL`], if it is set.
+fn retention_field(spec: &apps::Spec) -> Option<Field> {
+    let Backup {
+        keep_daily: daily,
+        keep_weekly: weekly,
+        ..
+    } = spec.backup;
+    (daily > 0 || weekly > 0).then_some(Field::BackupRetention { daily, weekly })
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -247,7 +262,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !scaling_fields(spec).is_empty() {
+    if retention_field(spec).is_some() {
+        deployments::data::DIRECTORIES_FEATURE_LEVEL
+    } else if !scaling_fields(spec).is_empty() {
         apps::SCALING_FEATURE_LEVEL
     } else if !auth_fields(spec).is_empty() {
         apps::AUTH_FEATURE_LEVEL
@@ -276,7 +293,8 @@ impl From<apps::Spec> for Spec {
             .chain(isolation_fields(&spec))
             .chain(detection_fields(&spec))
             .chain(auth_fields(&spec))
-            .chain(scaling_fields(&spec));
+            .chain(scaling_fields(&spec))
+            .chain(retention_field(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -389,6 +407,10 @@ impl From<Spec> for apps::Spec {
                     for (name, job) in &mut spec.jobs {
                         job.queue = all.remove(name).unwrap_or_default();
                     }
+                }
+                Field::BackupRetention { daily, weekly } => {
+                    spec.backup.keep_daily = daily;
+                    spec.backup.keep_weekly = weekly;
                 }
                 Field::Directory(directory) => spec.directory = Some(directory),
                 Field::SystemPackages(packages) => spec.system_packages = packages,

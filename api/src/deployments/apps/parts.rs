@@ -92,6 +92,8 @@ impl ConvertFrom<Backup> for apps::Backup {
             run: backup.run,
             restore: backup.restore,
             keep: backup.keep.unwrap_or(apps::BACKUPS_KEPT_DEFAULT),
+            keep_daily: backup.keep_daily.unwrap_or_default(),
+            keep_weekly: backup.keep_weekly.unwrap_or_default(),
             failover: backup.failover,
         }
     }
@@ -105,6 +107,8 @@ impl ConvertFrom<apps::Backup> for Backup {
             run: backup.run,
             restore: backup.restore,
             keep: Some(backup.keep).filter(|keep| *keep != apps::BACKUPS_KEPT_DEFAULT),
+            keep_daily: Some(backup.keep_daily).filter(|days| *days > 0),
+            keep_weekly: Some(backup.keep_weekly).filter(|weeks| *weeks > 0),
             failover: backup.failover,
         }
     }

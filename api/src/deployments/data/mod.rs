@@ -49,6 +49,8 @@ codes!(data::Refusal {
     Available => 409 "app_data_available",
     /// An external database can be restored only while its service app is running.
     NotRunning => 409 "app_data_not_running",
+    /// Only a running add-on can verify the backups that its hook has taken.
+    NotVerifiable => 409 "app_data_not_verifiable",
 });
 
 impl ConvertFrom<data::Data> for Data {
@@ -139,6 +141,17 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
             data::LoadOutcome::Rejected => ("import_rejected", None),
             data::LoadOutcome::Failed => ("import_failed", None),
         },
+        DirectoryEvent::BackupQueued(true) => ("queued", None),
+        DirectoryEvent::BackupQueued(false) => ("dequeued", None),
+        DirectoryEvent::VerificationBegan(verifying) => ("verifying", Some(verifying.backup)),
+        DirectoryEvent::VerificationEnded { backup, result } => {
+            reason = Some(result.details);
+            let is_verified = result.outcome == data::VerifyOutcome::Verified;
+            (
+                if is_verified { "verified" } else { "not_verified" },
+                Some(backup),
+            )
+        }
         DirectoryEvent::EvacuationRequested => ("move_requested", None),
         DirectoryEvent::AbsenceSet { absence: Some(_) } => ("node_left", None),
         DirectoryEvent::AbsenceSet { absence: None } => ("node_returned", None),

@@ -13,6 +13,12 @@ const VARIABLES_MAX: usize = 32;
 /// All secrets share one size limit, so one add-on must not take much of it.
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
+/// The line by which a built-in hook loads the shared functions. A deployed hook is one file.
+const INCLUDE: &str = r#". "${0%/*}/common.sh""#;
+const COMMON: &str = include_str!("../../hooks/common.sh");
+/// Begins the line in which a hook lists the optional parts of the protocol that it implements.
+const FEATURES: &str = "# onward-features:";
+
 struct BuiltIn {
     kind: &'static str,
     script: &'static str,
@@ -28,17 +34,17 @@ const BUILT_IN: [BuiltIn; 5] = [
     BuiltIn {
         kind: "mariadb",
         script: include_str!("../../hooks/mariadb"),
-        image: "mariadb:11",
+        image: "mariadb:11.8",
     },
     BuiltIn {
         kind: "redis",
         script: include_str!("../../hooks/redis"),
-        image: "valkey/valkey:8",
+        image: "valkey/valkey:8.1",
     },
     BuiltIn {
         kind: "mongodb",
         script: include_str!("../../hooks/mongodb"),
-        image: "mongo:8",
+        image: "mongo:8.0",
     },
     BuiltIn {
         kind: "mail",
@@ -52,15 +58,16 @@ pub(super) fn has_data(kind: &str) -> bool {
     kind != "mail"
 }
 
-pub(super) fn default_image(kind: &str) -> Option<&'static str> {
-    BUILT_IN
-        .iter()
-        .find(|hook| hook.kind == kind)
-        .map(|hook| hook.image)
+pub(super) fn default_image(kind: &str, version: Option<&str>) -> Option<String> {
+    let image = BUILT_IN.iter().find(|hook| hook.kind == kind)?.image;
+    Some(match image.split_once(':').zip(version) {
+        Some(((repository, _), version)) => format!("{repository}:{version}"),
+        None => image.to_owned(),
+    })
 }
 
 pub(super) enum AddonHook {
-    BuiltIn(&'static str),
+    BuiltIn(String),
     Site(PathBuf),
 }
 
@@ -71,7 +78,7 @@ impl AddonHook {
             return Ok(AddonHook::Site(directory.join(kind)));
         }
         if let Some(hook) = BUILT_IN.iter().find(|hook| hook.kind == kind) {
-            return Ok(AddonHook::BuiltIn(hook.script));
+            return Ok(AddonHook::BuiltIn(hook.script.replace(INCLUDE, COMMON)));
         }
         let mut kinds = BTreeSet::from(BUILT_IN.map(|hook| hook.kind.to_owned()));
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
@@ -89,12 +96,24 @@ impl AddonHook {
         }
     }
 
+    fn program(&self) -> io::Result<Vec<u8>> {
+        match self {
+            AddonHook::BuiltIn(script) => Ok(script.as_bytes().to_vec()),
+            AddonHook::Site(path) => std::fs::read(path),
+        }
+    }
+
+    pub(super) fn supports(&self, feature: &str) -> bool {
+        let program = self.program().unwrap_or_default();
+        String::from_utf8_lossy(&program)
+            .lines()
+            .filter_map(|line| line.strip_prefix(FEATURES))
+            .any(|line| line.split_whitespace().any(|word| word == feature))
+    }
+
     /// The source of a service app: a tar archive with the hook as `hook`.
     pub(super) fn archive(&self) -> io::Result<Vec<u8>> {
-        let program = match self {
-            AddonHook::BuiltIn(script) => script.as_bytes().to_vec(),
-            AddonHook::Site(path) => std::fs::read(path)?,
-        };
+        let program = self.program()?;
         let mut header = tar::Header::new_gnu();
         header.set_size(program.len() as u64);
         header.set_mode(0o755);

@@ -6,6 +6,7 @@
 use super::operations::{HookExit, Operations, propose};
 use onward_node::applier::Pass;
 use onward_node::{CallError, CommandInput, Input};
+use onward_runner_host::logs::with_tail;
 use onward_runner_host::snapshot;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
@@ -107,30 +108,34 @@ impl Operations {
         let Some(exit) = self.run_to_end(pass, app, &words, input).await else {
             return Ok((LoadOutcome::Failed, interrupted(load)));
         };
-        let (outcome, effect) = match (exit.status, load.saved) {
+        let effect = match (exit.status, load.saved) {
             (0, _) => {
                 return Ok((
                     LoadOutcome::Loaded,
                     String::from_utf8_lossy(&exit.errors).into_owned(),
                 ));
             }
-            (REJECTED, _) => (LoadOutcome::Rejected, "nothing was changed".to_owned()),
-            (INCOMPLETE, Some(saved)) if self.revert(pass, app, saved).await => (
-                LoadOutcome::Failed,
-                format!("the database was returned to its previous data from backup {saved}"),
-            ),
-            _ => (LoadOutcome::Failed, way_back(load)),
+            (REJECTED, _) => {
+                return Ok((
+                    LoadOutcome::Rejected,
+                    with_tail("the add-on rejected the dump", &exit.errors),
+                ));
+            }
+            (INCOMPLETE, Some(saved)) if self.revert(pass, app, saved).await => {
+                format!("the database was returned to its previous data from backup {saved}")
+            }
+            _ => way_back(load),
         };
         let details = format!(
             "the {} failed and is not retried; {effect}; the hook reported: {}",
             noun(load),
             exit.describe()
         );
-        Ok((outcome, details))
+        Ok((LoadOutcome::Failed, details))
     }
 
     /// `None` if the hook was interrupted.
-    async fn run_to_end(
+    pub(super) async fn run_to_end(
         &self,
         pass: &Pass,
         app: &Name,
@@ -152,7 +157,7 @@ impl Operations {
     }
 
     /// The dump in a backup, in an unnamed temporary file.
-    async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> Result<File, String> {
+    pub(super) async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> Result<File, String> {
         let failed = |error: &dyn std::fmt::Display| format!("cannot read backup {number}: {error}");
         let backups = pass.read(|view| data::backups(view, app));
         let backup = backups.get(number).ok_or_else(|| failed(&"it was deleted"))?;

@@ -8,8 +8,10 @@ mod load;
 mod operations;
 mod orphans;
 mod plan;
+mod provision;
 mod service;
 mod variables;
+mod verify;
 
 pub(crate) use load::interrupted;
 pub(crate) use operations::Operations;

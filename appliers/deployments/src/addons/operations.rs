@@ -1,23 +1,20 @@
 //! Carries out the planned tasks. Each ends with one atomic command, and is safe to repeat.
 
-use super::hook::{AddonHook, default_image, parse_variables};
+use super::hook::AddonHook;
 use super::plan::{Action, Task};
-use super::service::{declaration, new_service, random_hex, source};
+use super::service::{option_variables, random_hex};
 use super::variables::Credentials;
 use crate::config::Apps;
 use onward_node::applier::Pass;
 use onward_node::{Agents, AppCommand, CallError, CommandEvent, Files, Live, Secrets, Within};
 use onward_runner::Runner;
 use onward_runner_host::data::Store;
-use onward_runner_host::hooks::{OUTPUT_BYTES_MAX, TIMEOUT};
+use onward_runner_host::hooks::OUTPUT_BYTES_MAX;
 use onward_runner_host::logs::with_tail;
 use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
-use onward_statemachine::deployments::{agents, apps, data, instances, nodes};
-use onward_statemachine::files::Digest;
-use onward_statemachine::{Command, NodeId, Outcome, Refusal, Revision, files, secrets};
-use sha2::{Digest as _, Sha256};
-use std::io::Write;
+use onward_statemachine::deployments::{agents, apps, data, instances};
+use onward_statemachine::{Command, NodeId, Outcome, Refusal, secrets};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -39,7 +36,7 @@ pub(crate) struct Operations {
 /// How a hook has ended.
 pub(super) struct HookExit {
     pub(super) status: i32,
-    output: Vec<u8>,
+    pub(super) output: Vec<u8>,
     pub(super) errors: Vec<u8>,
 }
 
@@ -50,11 +47,12 @@ impl HookExit {
 }
 
 /// A task with the add-on's row at the time that it began.
-struct Operation<'a> {
-    node: &'a Operations,
-    pass: &'a Pass,
-    task: &'a Task,
-    row: Addon,
+pub(super) struct Operation<'a> {
+    pub(super) node: &'a Operations,
+    pub(super) pass: &'a Pass,
+    pub(super) task: &'a Task,
+    pub(super) row: Addon,
+    pub(super) configuration: addons::Configuration,
 }
 
 impl Operations {
@@ -68,7 +66,11 @@ impl Operations {
         if let (&Action::Load(since), Some(service)) = (&task.action, &row.service) {
             return self.load(&pass, &service.app, since).await;
         }
+        if let (&Action::Verify(request), Some(service)) = (&task.action, &row.service) {
+            return self.verify(&pass, &task.id.kind, &service.app, request).await;
+        }
         let operation = Operation {
+            configuration: pass.read(|view| addons::configuration(view, &task.id)),
             node: &self,
             pass: &pass,
             task: &task,
@@ -82,10 +84,17 @@ impl Operations {
                     refusal: Refusal::Teams(refusal),
                     ..
                 } => refusal.to_string(),
+                Outcome::Refused { refusal, .. } if is_invalid_spec(&refusal) => refusal.to_string(),
                 Outcome::Refused { refusal, .. } => return Err(CallError::transient(refusal)),
             },
             Err(reason) => reason,
         };
+        if operation.row.has_been_ready()
+            && !operation.row.is_removing()
+            && operation.configuration.requested.is_some()
+        {
+            return propose(&pass, operation.report(Report::OptionsRefused { reason })).await;
+        }
         if operation.row.failure.as_ref() != Some(&reason) {
             propose(&pass, operation.report(Report::Failed { reason })).await?;
         }
@@ -162,6 +171,14 @@ impl Operations {
     }
 }
 
+/// Whether the options have made the service app invalid.
+fn is_invalid_spec(refusal: &Refusal) -> bool {
+    match refusal {
+        Refusal::Batch { refusal, .. } => is_invalid_spec(refusal),
+        _ => matches!(refusal, Refusal::Apps(apps::Refusal::Container { .. })),
+    }
+}
+
 /// A refusal is an error, so that the task is not repeated without a delay.
 pub(super) async fn propose(pass: &Pass, command: Command) -> Result<(), CallError> {
     match pass.propose(command).await? {
@@ -217,10 +234,7 @@ impl Operation<'_> {
             (Action::ReportFailure(reason), _) => vec![self.report(Report::Failed {
                 reason: format!("its service app did not start: {reason}"),
             })],
-            (Action::Ensure(instance), Some(service)) => match self.outdated_declaration(service) {
-                Some(row) => self.deploy_with_hook(service, row.spec, row.modified).await?,
-                None => self.ensure(service, *instance).await?,
-            },
+            (Action::Ensure(instance), Some(service)) => self.ensure(service, *instance).await?,
             (Action::ReleaseService, Some(service)) => vec![give_up(&service.app)],
             (Action::Drop, Some(service)) => {
                 // Dropping a database must work even if its password was lost.
@@ -245,7 +259,7 @@ impl Operation<'_> {
         })
     }
 
-    fn report(&self, report: Report) -> Command {
+    pub(super) fn report(&self, report: Report) -> Command {
         Command::Addons(addons::Command::Report {
             id: self.task.id.clone(),
             requested: self.task.requested,
@@ -266,7 +280,7 @@ impl Operation<'_> {
             .map_err(CallError::transient)
     }
 
-    fn hook(&self) -> Result<AddonHook, String> {
+    pub(super) fn hook(&self) -> Result<AddonHook, String> {
         AddonHook::find(&self.node.config.get(), &self.task.id.kind)
     }
 
@@ -277,14 +291,18 @@ impl Operation<'_> {
         })
     }
 
-    fn credentials(&self, service: &Service) -> Result<Credentials, String> {
+    pub(super) fn credentials(&self, service: &Service) -> Result<Credentials, String> {
         let secret = self.secrets()?.own(&service.secret());
         secret
             .and_then(|secret| Credentials::parse(&secret))
             .map_err(|error| error.to_string())
     }
 
-    fn store_secret(&self, service: &Service, credentials: &Credentials) -> Result<Vec<Command>, String> {
+    pub(super) fn store_secret(
+        &self,
+        service: &Service,
+        credentials: &Credentials,
+    ) -> Result<Vec<Command>, String> {
         let name = service.secret();
         let json = serde_json::to_vec(credentials).expect("credentials contain only text");
         let keep = self
@@ -297,137 +315,7 @@ impl Operation<'_> {
         ])
     }
 
-    async fn assign(&self) -> Result<Vec<Command>, String> {
-        let kind = &self.task.id.kind;
-        let hook = self.hook()?;
-        let server_secret = self.node.config.get().addon_servers.get(kind).cloned();
-        match &server_secret {
-            None => drop(self.image(&hook).await?),
-            Some(name) if self.pass.read(|view| secrets::get(view, name)).is_none() => {
-                return Err(format!(
-                    "secret `{name}`, which `apps.addon_servers` names, does not exist; store the server's administrator URL with `onward secret put {name}`"
-                ));
-            }
-            Some(_) => {}
-        }
-        let service = new_service(&self.task.id, server_secret);
-        let mut commands = self.store_secret(&service, &new_credentials())?;
-        commands.push(self.report(Report::Assigned(service)));
-        Ok(commands)
-    }
-
-    /// The image of a service app; `None` if the programs are installed.
-    async fn image(&self, hook: &AddonHook) -> Result<Option<String>, String> {
-        let kind = &self.task.id.kind;
-        if let Some(image) = self.node.config.get().addon_images.get(kind) {
-            return Ok(Some(image.clone()));
-        }
-        let profiles = self.pass.read(|view| nodes::places(view));
-        let offers = Vec::from_iter(profiles.values().filter_map(|profile| profile.offer));
-        let installed = if offers.is_empty() || offers.iter().any(|offer| offer.processes) {
-            hook.command("check").run().await
-        } else {
-            Err("all nodes run only containers, and `apps.addon_images` names no image".to_owned())
-        };
-        match (installed, default_image(kind)) {
-            (Ok(()), _) => Ok(None),
-            (Err(_), Some(image)) if offers.iter().any(|offer| offer.containers) => {
-                Ok(Some(image.to_owned()))
-            }
-            (Err(why), _) => Err(format!(
-                "`apps.addon_servers` names no `{kind}` server, and Onward cannot run one: {}",
-                last_line(&why)
-            )),
-        }
-    }
-
-    async fn deploy(&self, service: &Service) -> Result<Vec<Command>, String> {
-        let hook = self.hook()?;
-        let image = match self.image(&hook).await {
-            // The client programs may be installed without the server's.
-            Err(_) if service.is_external() => None,
-            image => image?,
-        };
-        let mut spec = declaration(&self.task.id.kind, service, image);
-        let stored = self.pass.read(|view| apps::get(view, &service.app));
-        let expect = stored.as_ref().map_or(Revision(0), |row| row.modified);
-        // A user may have moved the app to a node that has the programs.
-        spec.placement = stored.map(|row| row.spec.placement).unwrap_or_default();
-        self.deploy_with_hook(service, spec, expect).await
-    }
-
-    /// The service app, if its copy of the hook differs from this node's.
-    fn outdated_declaration(&self, service: &Service) -> Option<apps::App> {
-        let digest = Digest(Sha256::digest(self.hook().ok()?.archive().ok()?).into());
-        let stored = self.pass.read(|view| apps::get(view, &service.app));
-        stored.filter(|row| row.running && row.spec.source != source(digest))
-    }
-
-    async fn deploy_with_hook(
-        &self,
-        service: &Service,
-        mut spec: apps::Spec,
-        expect: Revision,
-    ) -> Result<Vec<Command>, String> {
-        let hook = self.hook()?;
-        let packaged = hook.archive().and_then(|bytes| {
-            let mut file = tempfile::NamedTempFile::new()?;
-            file.write_all(&bytes).map(|()| file)
-        });
-        let archive = packaged.map_err(|error| format!("cannot package the hook: {error}"))?;
-        let added = self.node.files.add(archive.path()).await;
-        let (digest, size) = added.map_err(|error| format!("cannot store the hook: {error}"))?;
-        let name = service.app.clone();
-        spec.source = source(digest);
-        Ok(vec![
-            Command::Files(files::Command::Hold {
-                holder: apps::archive_holder(&name, digest),
-                digest,
-                size,
-                quota: None,
-            }),
-            Command::Apps(apps::Command::Set {
-                name: name.clone(),
-                spec: Box::new(spec),
-                expect: Some(expect),
-            }),
-            Command::Instances(instances::Command::Deploy {
-                app: name,
-                reference: None,
-            }),
-        ])
-    }
-
-    async fn ensure(&self, service: &Service, instance: Option<Revision>) -> Result<Vec<Command>, String> {
-        let stored = self.credentials(service)?;
-        let output = match instance {
-            None => self.run_external("ensure", service, &stored).await?,
-            Some(_) => {
-                let ran = tokio::time::timeout(TIMEOUT, self.ensure_in_instance(service)).await;
-                let ran = ran.unwrap_or_else(|_| Err(format!("it timed out after {} s", TIMEOUT.as_secs())));
-                ran.map_err(|how| {
-                    format!(
-                        "the hook's `ensure` failed: {}",
-                        how.replace(&stored.password, REDACTED)
-                    )
-                })?
-            }
-        };
-        let credentials = Credentials {
-            password: stored.password.clone(),
-            variables: parse_variables(&output)?,
-        };
-        let mut commands = vec![self.report(Report::Ensured {
-            instance: instance.unwrap_or_default(),
-            variables: credentials.variables.keys().cloned().collect(),
-        })];
-        if credentials != stored {
-            commands.extend(self.store_secret(service, &credentials)?);
-        }
-        Ok(commands)
-    }
-
-    async fn run_external(
+    pub(super) async fn run_external(
         &self,
         verb: &str,
         service: &Service,
@@ -440,7 +328,11 @@ impl Operation<'_> {
             .ok_or_else(|| format!("secret `{name}` does not contain a URL"))?;
         let url = url.trim_start_matches('\u{feff}').trim();
         let mut hook = self.hook()?.command(verb).env("ADDON_SERVER", url);
-        for (name, value) in credentials.of_hook(service) {
+        for (name, value) in credentials
+            .of_hook(service)
+            .into_iter()
+            .chain(option_variables(self.configuration.wanted()))
+        {
             hook = hook.env(name, value);
         }
         hook.output().await.map_err(|how| {
@@ -448,30 +340,15 @@ impl Operation<'_> {
             format!("the hook's `{verb}` failed: {how}")
         })
     }
-
-    async fn ensure_in_instance(&self, service: &Service) -> Result<String, String> {
-        let exit = self
-            .node
-            .run_hook(self.pass, &service.app, &["./hook", "ensure"], None)
-            .await?;
-        if exit.status != 0 {
-            return Err(exit.describe());
-        }
-        Ok(String::from_utf8_lossy(&exit.output).into_owned())
-    }
 }
 
-const REDACTED: &str = "[redacted]";
+pub(super) const REDACTED: &str = "[redacted]";
 
-fn new_credentials() -> Credentials {
+pub(super) fn new_credentials() -> Credentials {
     Credentials {
         password: random_hex(PASSWORD_DIGITS),
         ..Credentials::default()
     }
-}
-
-fn last_line(text: &str) -> &str {
-    text.lines().last().unwrap_or_default().trim()
 }
 
 /// Hides an administrator's URL and its password, which client programs sometimes repeat in errors.

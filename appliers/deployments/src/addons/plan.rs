@@ -35,6 +35,8 @@ struct Entry {
     data: Option<Data>,
     /// The request for a load that is due.
     load: Option<Revision>,
+    verifying: Option<data::Verifying>,
+    is_backing_up: bool,
 }
 
 #[derive(Debug)]
@@ -133,6 +135,8 @@ impl Entry {
             service_app: None,
             data: None,
             load: None,
+            verifying: None,
+            is_backing_up: false,
         };
         if let Some(service) = &entry.row.service {
             entry.has_password =
@@ -141,6 +145,8 @@ impl Entry {
             entry.data = data::get(view, &service.app)?;
             let directories = data::directories(view, &service.app)?;
             let due = directories.load().filter(|it| it.step != data::LoadStep::Saving);
+            entry.verifying = directories.verifying;
+            entry.is_backing_up = data::backups(view, &service.app)?.asked.is_some();
             entry.load = due.map(|it| it.since);
         }
         Ok(entry)
@@ -191,12 +197,13 @@ pub(super) enum Action {
     ResetPassword,
     DeployService,
     ReportFailure(String),
-    /// Run `ensure` on an external server, or in the instance that became active at this revision.
+    /// Run `ensure`, with the instance that became active at this revision. An external server needs none at first.
     Ensure(Option<Revision>),
     /// Let the service app of an external server start on another node. It has no data of its own.
     ReleaseService,
     /// Load the dump that was requested at this revision.
     Load(Revision),
+    Verify(data::Verifying),
     Remove,
     /// Run `remove` on an external server.
     Drop,
@@ -212,6 +219,7 @@ impl fmt::Display for Task {
                 "removing"
             }
             Action::Load(_) => "restoring",
+            Action::Verify(_) => "verifying a backup of",
             _ => "preparing",
         };
         write!(f, "{verb} {}", self.id)
@@ -246,15 +254,26 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
         return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
     }
     let active = entry.service_app.as_ref()?.active.as_ref()?;
-    if let Some(since) = entry.load {
-        return acts_for(active.node).then_some(Action::Load(since));
+    if !acts_for(active.node) {
+        return None;
     }
-    let is_ensured = entry.row.state
-        == State::Ready {
-            instance: active.since,
-        };
-    let is_due = acts_for(active.node) && !service.is_external() && entry.has_password && !is_ensured;
-    is_due.then_some(Action::Ensure(Some(active.since)))
+    if let Some(since) = entry.load {
+        return Some(Action::Load(since));
+    }
+    let is_due = match entry.row.state {
+        State::Ready { instance } => !service.is_external() && instance != active.since,
+        _ => true,
+    };
+    let verify = entry.verifying.map(Action::Verify);
+    // `ensure` may restart the server, so it waits for a backup. If it keeps failing, it must not hold up a verification.
+    if !is_due
+        || !entry.has_password
+        || entry.is_backing_up
+        || (entry.row.failure.is_some() && verify.is_some())
+    {
+        return verify;
+    }
+    Some(Action::Ensure(Some(active.since)))
 }
 
 fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
@@ -285,7 +304,7 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
     if !entry.has_password {
         return Some(Action::ResetPassword);
     }
-    if service.is_external() && row.state == State::Creating {
+    if service.is_external() && row.state == State::Creating && entry.service_app.is_none() {
         return Some(Action::Ensure(None));
     }
     let Some(app) = entry.service_app.as_ref().filter(|app| app.is_deployed) else {
@@ -337,6 +356,8 @@ mod tests {
             }),
             data: None,
             load: None,
+            verifying: None,
+            is_backing_up: false,
         }
     }
 

@@ -1,9 +1,9 @@
 //! The names and the declaration of an add-on's service app.
 
 use super::hook::has_data;
-use onward_statemachine::deployments::addons::{Id, Service};
+use onward_statemachine::deployments::addons::{Id, Options, Service};
 use onward_statemachine::deployments::apps::{
-    Backup, Instruction, Name, Process, ProcessName, Protocol, Source, Spec,
+    Backup, EnvValue, Instruction, Name, Process, ProcessName, Protocol, Source, Spec,
 };
 use onward_statemachine::files::Digest;
 use std::collections::BTreeSet;
@@ -14,6 +14,12 @@ const DATABASE_BYTES_MAX: usize = 32;
 const SUFFIX_DIGITS: usize = 8;
 /// Includes initializing the data directory, or recovering from a crash.
 const START_DEADLINE_MS: u64 = 300_000;
+/// A server also unpacks a physical backup before it listens.
+const RESTORE_DEADLINE_MS: u64 = 3_600_000;
+const DUMP: &str = r#"./hook dump >"$DATA_DIR/backup/dump""#;
+/// Tells a hook that its dump is a backup, which may therefore be physical.
+const AS_BACKUP: &str = "export ADDON_PURPOSE=backup; ";
+const MEMORY: &str = "ADDON_MEMORY_MIB";
 const STOP_GRACE_MS: u64 = 60_000;
 
 /// A hexadecimal string of at most 64 random digits.
@@ -93,7 +99,7 @@ pub(super) fn declaration(kind: &str, service: &Service, image: Option<String>) 
     }
     spec.backup = if has_data(kind) {
         Backup {
-            run: Some(r#"./hook dump >"$DATA_DIR/backup/dump""#.to_owned()),
+            run: Some(DUMP.to_owned()),
             restore: Some(restore),
             ..Backup::default()
         }
@@ -104,6 +110,65 @@ pub(super) fn declaration(kind: &str, service: &Service, image: Option<String>) 
         }
     };
     spec
+}
+
+pub(super) fn schedule_backups(backup: &mut Backup) {
+    if backup.run.is_some() {
+        backup.every_s = Some(24 * 3600);
+        backup.keep_daily = 7;
+        backup.keep_weekly = 4;
+    }
+}
+
+/// Leaves a backup command alone that a user has changed.
+pub(super) fn allow_physical_backups(spec: &mut Spec) {
+    if spec.backup.run.as_deref() == Some(DUMP) {
+        for command in [&mut spec.backup.run, &mut spec.backup.restore]
+            .into_iter()
+            .flatten()
+        {
+            command.insert_str(0, AS_BACKUP);
+        }
+        spec.health.deadline_ms = RESTORE_DEADLINE_MS;
+    }
+}
+
+/// The variables by which a hook learns the options. An empty one is not set.
+pub(super) fn option_variables(options: &Options) -> [(&'static str, String); 5] {
+    let settings = options
+        .settings
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"));
+    [
+        ("ADDON_VERSION", options.version.clone().unwrap_or_default()),
+        ("ADDON_LOCALE", options.locale.clone().unwrap_or_default()),
+        (
+            "ADDON_EXTENSIONS",
+            Vec::from_iter(options.extensions.clone()).join(" "),
+        ),
+        (
+            MEMORY,
+            options.memory_mib.map(|mib| mib.to_string()).unwrap_or_default(),
+        ),
+        ("ADDON_SETTINGS", Vec::from_iter(settings).join(" ")),
+    ]
+}
+
+pub(super) fn apply_options(spec: &mut Spec, options: &Options) {
+    // A limit that a user has set on the service app itself stays.
+    if options.memory_mib.is_some() || spec.env.contains_key(MEMORY) {
+        spec.container.memory_mib = options.memory_mib;
+    }
+    if options.image.is_some() {
+        spec.container.base_image.clone_from(&options.image);
+    }
+    for (name, value) in option_variables(options) {
+        if value.is_empty() {
+            spec.env.remove(name);
+        } else {
+            spec.env.insert(name.to_owned(), EnvValue::Plain(value));
+        }
+    }
 }
 
 #[cfg(test)]

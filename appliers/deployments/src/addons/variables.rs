@@ -144,6 +144,7 @@ impl Sources {
                         port.ok_or_else(|| CallError::transient("the add-on's server has no private port"))?;
                     env.insert("ADDON_HOST".to_owned(), private_name(&service.app));
                     env.insert("ADDON_PORT".to_owned(), port.to_string());
+                    env.extend(host.map(|host| ("ADDON_ADDRESS".to_owned(), host.to_owned())));
                 }
             }
         }

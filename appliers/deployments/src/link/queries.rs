@@ -52,16 +52,13 @@ pub(super) fn backup_quota(
     app_quota: Option<u64>,
 ) -> Result<BackupQuota, Fault> {
     let files_quota = files_quota(view)?;
-    let keep = apps::get(view, app)?.map_or(1, |row| row.spec.backup.keep);
-    let backups = data::backups(view, app)?.kept;
-    let final_backups = data::directories(view, app)?.final_backups;
-    let (protected, others): (Vec<_>, Vec<_>) =
-        backups.iter().partition(|it| final_backups.contains(&it.number));
-    let retained = others
-        .into_iter()
-        .rev()
-        .take(keep.saturating_sub(1) as usize)
-        .chain(protected);
+    let policy = apps::get(view, app)?
+        .map(|row| row.spec.backup)
+        .unwrap_or_default();
+    let backups = data::backups(view, app)?;
+    let now = onward_statemachine::system::clock(view)?.now;
+    let numbers = data::retained(&backups, &data::directories(view, app)?, &policy, now);
+    let retained = backups.kept.iter().filter(|it| numbers.contains(&it.number));
     Ok(BackupQuota {
         files_quota,
         files_bytes: files::total(view)?.bytes,

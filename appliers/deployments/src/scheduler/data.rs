@@ -3,16 +3,19 @@
 use super::plan::{Observed, Planner};
 use crate::state::App;
 use onward_node::alarms::AppAlarm;
+use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     self, Absence, BackupCommand, DirectoryCommand, Load, LoadOutcome, LoadStep, Operation, Purpose,
-    Restoring,
+    Restoring, VerifyOutcome,
 };
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Millis, NodeId, Revision};
 
 /// How long a failover that has failed waits for its next try, in ms.
 const AGAIN_MS: u64 = 60_000;
+/// The maximum time before a failed backup is retried, in ms.
+const RETRY_MS: u64 = 15 * 60_000;
 /// How long a load may wait for its hook, in ms. The app keeps writing meanwhile.
 const LOAD_DELAY_MS_MAX: u64 = 60_000;
 
@@ -23,7 +26,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
         name,
         app,
     };
-    let commands = [step.absence(), step.next()];
+    let commands = [step.absence(), step.next(), step.verify()];
     for command in commands.into_iter().flatten() {
         planner.push(name, command);
     }
@@ -282,16 +285,61 @@ impl Step<'_, '_> {
             .then(|| BackupCommand::Move { node }.on(name))
     }
 
+    /// Whether a time has come. If not, the app is planned again then.
+    fn is_due(&mut self, at: Millis) -> bool {
+        if self.observed.now < at {
+            self.planner.wake(at);
+        }
+        self.observed.now >= at
+    }
+
+    /// Whether the app runs an add-on whose database does not exist yet, or whose server is about to restart.
+    fn is_being_set_up(&self) -> bool {
+        self.app.addon.as_ref().is_some_and(|addon| {
+            !addon.has_been_ready()
+                || (addon.state == addons::State::Creating && addon.failure.is_none())
+                || self.app.rollout.is_some()
+        })
+    }
+
+    fn verify(&mut self) -> Option<Command> {
+        let app = self.app;
+        let runs = self.home().is_some() && !app.serving.active.is_empty();
+        if let Some(verifying) = app.directories.verifying {
+            let interrupt = DirectoryCommand::FinishVerification {
+                since: verifying.since,
+                outcome: VerifyOutcome::Interrupted,
+                details: String::new(),
+            };
+            return (!runs).then(|| interrupt.on(self.name));
+        }
+        let is_busy = app.directories.operation.is_some()
+            || app.backups.restoring.is_some()
+            || app.backups.asked.is_some();
+        if app.addon.is_none() || !self.planner.can_revert || !runs || is_busy || self.is_being_set_up() {
+            return None;
+        }
+        let (backup, at) = app.directories.next_verification(&app.backups)?;
+        self.is_due(at)
+            .then(|| DirectoryCommand::Verify { backup }.on(self.name))
+    }
+
     fn back_up(&mut self) -> Option<Command> {
         let app = self.app;
         let every_ms = u64::from(app.backup.every_s?) * 1000;
         let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
-        let last = app.backups.kept.last().map(|backup| backup.at).max(failed_at);
-        if let Some(due) = last
-            .map(|at| at.plus(every_ms))
-            .filter(|due| self.observed.now < *due)
-        {
-            self.planner.wake(due);
+        let stored_at = app.backups.kept.last().map(|backup| backup.at);
+        let last = stored_at.max(failed_at);
+        // Imported data is backed up immediately.
+        let imported = app
+            .directories
+            .last_import
+            .as_ref()
+            .filter(|it| it.outcome == LoadOutcome::Loaded);
+        let covered_at = stored_at.filter(|at| imported.is_none_or(|it| it.at <= *at));
+        let retry_at = failed_at.map(|at| at.plus(every_ms.min(RETRY_MS)));
+        let due = covered_at.map(|at| at.plus(every_ms)).max(retry_at);
+        if self.is_being_set_up() || !self.is_due(due.unwrap_or_default()) {
             return None;
         }
         // An app that sleeps gets one more backup, for what it wrote before.

@@ -1,5 +1,6 @@
-//! `onward addon add` and `remove`.
+//! `onward addon add`, `set` and `remove`.
 
+use super::options::{OptionFlags, describe};
 use super::{POLL_INTERVAL, Target};
 use crate::deployments::create;
 use crate::deployments::declare::{first_deploy_hint, is_too_old};
@@ -8,7 +9,7 @@ use crate::deployments::reason::with_quoted;
 use crate::shell::{Failure, Result, Session, duration, printable};
 use clap::Args;
 use onward_api_client::client::{Client, Consistency, Paging};
-use onward_api_client::wire::addons::{Addon, AddonState};
+use onward_api_client::wire::addons::{Addon, AddonOptions, AddonState};
 use onward_api_client::wire::rollouts::{Kind, Queued, Rollout};
 use onward_api_client::wire::{Nothing, Stamped};
 use std::time::{Duration, Instant};
@@ -23,6 +24,19 @@ pub struct Add {
     no_deploy: bool,
     #[command(flatten)]
     waiting: Waiting,
+    #[command(flatten)]
+    options: OptionFlags,
+}
+
+/// Arguments of `addon set`.
+#[derive(Debug, Args)]
+pub struct Set {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    waiting: Waiting,
+    #[command(flatten)]
+    options: OptionFlags,
 }
 
 /// Arguments of `addon remove`.
@@ -54,6 +68,7 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let Add {
         target,
         no_deploy,
+        options,
         waiting,
     } = arguments;
     let Target { app, kind } = &target;
@@ -62,12 +77,13 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         super::refuse_if_stuck(&target, &addon.value)?;
     }
     let is_new = existing.is_none();
+    let options = options.applied_to(existing.map(|it| it.value.options).unwrap_or_default())?;
     let is_new_app = create::find(session, app).await?.is_none();
     if is_new_app {
         create::create(session, app, None).await?;
     }
     let deploys = !no_deploy && !waiting.no_wait;
-    let requested = match request(session, &target, deploys).await {
+    let requested = match request(session, &target, options.as_ref(), deploys).await {
         Ok(requested) => requested,
         Err(failure) => {
             if is_new_app && !matches!(failure, Failure::Unknown(_)) {
@@ -102,6 +118,9 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         }
         return Err(Failure::Refused(message));
     }
+    if let Some(options) = &options {
+        check_applied(&target, &addon.value, options)?;
+    }
     let ready = format!(
         "{target} is ready; it sets {}",
         printable(&addon.value.variables.join(", "))
@@ -128,11 +147,67 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     session.output.done(&addon, |_| format!("{ready}\n{next_step}"))
 }
 
+pub(super) async fn set(
+    session: &mut Session<'_>,
+    Set {
+        target,
+        waiting,
+        options,
+    }: Set,
+) -> Result {
+    let addon = target.get(&session.client).await?;
+    super::refuse_if_stuck(&target, &addon)?;
+    let Some(options) = options.applied_to(addon.options)? else {
+        return Err(Failure::usage(
+            "specify an option to change; see `onward addon set --help`",
+        ));
+    };
+    let requested = request(session, &target, Some(&options), false).await?;
+    if waiting.no_wait {
+        return session.output.done(&requested, |requested| {
+            format!(
+                "{target}: new options requested at revision {}",
+                requested.revision
+            )
+        });
+    }
+    let Some(addon) = settle(session, &target, requested.revision, waiting.wait).await? else {
+        return Err(Failure::Refused(format!("{target} was removed meanwhile")));
+    };
+    check_applied(&target, &addon.value, &options)?;
+    session
+        .output
+        .done(&addon, |_| match describe(&options).as_str() {
+            "" => format!("{target} is ready with the default options"),
+            options => format!("{target} is ready with {options}"),
+        })
+}
+
+fn check_applied(target: &Target, addon: &Addon, options: &AddonOptions) -> Result {
+    match addon.options_error.as_ref().or(addon.failure.as_ref()) {
+        Some(reason) => Err(Failure::Refused(format!(
+            "{target} keeps its previous options: {}",
+            with_quoted(reason)
+        ))),
+        None if addon.options == *options => Ok(()),
+        None => Err(Failure::Refused(format!(
+            "another request has changed the options of {target}"
+        ))),
+    }
+}
+
 async fn request(
     session: &Session<'_>,
     Target { app, kind }: &Target,
+    options: Option<&AddonOptions>,
     deploys: bool,
 ) -> Result<Stamped<Nothing>> {
+    if let Some(options) = options {
+        return Ok(session
+            .client
+            .addon_configure(app, kind, options, deploys)
+            .await?);
+    }
     if deploys {
         match session.client.addon_add_and_deploy(app, kind).await {
             Err(error) if is_too_old(&error) => {}
@@ -265,6 +340,7 @@ async fn settle(
 fn step(addon: &Addon) -> String {
     match (addon.state, &addon.database) {
         (AddonState::Removing, _) => "removing".to_owned(),
+        _ if !addon.variables.is_empty() => "applying its configuration".to_owned(),
         (_, None) => "selecting a server".to_owned(),
         (_, Some(database)) if addon.external => format!("setting up {database} on the site's server"),
         (_, Some(database)) => format!("starting its server and setting up {database}"),

@@ -2,11 +2,12 @@
 
 mod dumps;
 mod lifecycle;
+mod options;
 
 use super::logs::{self, LogOptions};
 use super::reason::brief;
 use super::{backups, exec};
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, examples, printable};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples, printable};
 use clap::Args;
 use onward_api_client::client::Client;
 use onward_api_client::wire::Stamped;
@@ -27,8 +28,21 @@ commands! {
         /// Add a database or other service to an app, or repair an existing add-on
         ///
         /// Creates the app if it does not exist. If the app is running, rolls out a release with the new variables.
-        #[command(after_help = examples!["addon add shop postgres", "addon add shop redis --no-deploy"])]
+        #[command(after_help = examples![
+            "addon add shop postgres",
+            "addon add shop postgres --locale en_US.UTF-8 --extension vector",
+            "addon add shop redis --no-deploy",
+        ])]
         Add(lifecycle::Add) => lifecycle::add,
+        /// Change the options of an add-on, which restarts a managed server
+        ///
+        /// If the new options do not work, the add-on keeps its previous ones.
+        #[command(after_help = examples![
+            "addon set shop postgres --extension postgis --setting max_connections=200",
+            "addon set shop redis --memory 1024 --setting maxmemory-policy=allkeys-lru",
+            "addon set shop postgres --unset max_connections",
+        ])]
+        Set(lifecycle::Set) => lifecycle::set,
         /// Delete an add-on with its data and backups
         #[command(visible_alias = "rm", alias = "delete", after_help = examples!["addon remove shop redis"])]
         Remove(lifecycle::Remove) => lifecycle::remove,
@@ -53,6 +67,9 @@ commands! {
         /// List the backups of an add-on, newest first
         #[command(after_help = examples!["addon backups shop postgres"])]
         Backups(Target) => list_backups,
+        /// Test a backup by restoring it into a scratch server
+        #[command(after_help = examples!["addon verify shop postgres", "addon verify shop postgres 12"])]
+        Verify(Verify) => verify,
         /// Restore an add-on's data from a backup
         #[command(after_help = examples!["addon restore shop postgres", "addon restore shop postgres 12 --node 3", "addon restore shop postgres --undo"])]
         Restore(Restore) => restore,
@@ -89,6 +106,15 @@ pub struct Shell {
     /// Arguments for the client
     #[arg(last = true, value_name = "ARGS")]
     arguments: Vec<String>,
+}
+
+/// Arguments of `addon verify`.
+#[derive(Debug, Args)]
+pub struct Verify {
+    #[command(flatten)]
+    target: Target,
+    /// The backup number [default: the one that `addon restore` would choose]
+    backup: Option<u64>,
 }
 
 /// Arguments of `addon restore`.
@@ -231,10 +257,21 @@ fn hook(action: &str) -> Vec<String> {
 
 async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
     let listed = session.client.addon_list(app.as_deref()).await?;
+    let now = session.now;
+    let ago = |time| format!("{} ago", age(time, now));
     session.output.show(&listed, |listed| {
         let mut table = Table::new(
-            &["APP", "ADD-ON", "STATE", "SERVER", "DATABASE", "REASON"],
-            &["HEALTH", "SERVICE APP", "VARIABLES"],
+            &[
+                "APP",
+                "ADD-ON",
+                "STATE",
+                "SERVER",
+                "DATABASE",
+                "BACKED UP",
+                "VERIFIED",
+                "REASON",
+            ],
+            &["HEALTH", "SERVICE APP", "VARIABLES", "OPTIONS"],
         );
         for addon in &listed.value.addons {
             let (text, tone) = state(addon);
@@ -245,6 +282,8 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::toned(text, tone),
                 Cell::maybe(addon.database.is_some().then_some(server)),
                 Cell::maybe(addon.database.as_ref()),
+                Cell::maybe(addon.backed_up_at.map(ago)),
+                Cell::maybe(addon.verified_at.map(ago)),
                 Cell::maybe(
                     addon
                         .failure
@@ -255,6 +294,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::maybe(addon.health.as_ref()),
                 Cell::maybe(addon.service_app.as_ref()),
                 Cell::from(addon.variables.join(",")),
+                Cell::from(options::describe(&addon.options)),
             ]);
         }
         table
@@ -275,6 +315,11 @@ async fn back_up(session: &mut Session<'_>, target: Target) -> Result {
 async fn list_backups(session: &mut Session<'_>, target: Target) -> Result {
     let app = target.service_app(&session.client).await?;
     backups::list(session, backups::Which { app }).await
+}
+
+async fn verify(session: &mut Session<'_>, Verify { target, backup }: Verify) -> Result {
+    let app = target.running_service_app(session).await?;
+    backups::verify(session, &app, backup).await
 }
 
 async fn restore(session: &mut Session<'_>, Restore { target, options }: Restore) -> Result {

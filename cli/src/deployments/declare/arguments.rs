@@ -257,7 +257,7 @@ fn change(text: &str) -> std::result::Result<LabelChange, String> {
     })
 }
 
-fn mib(text: &str) -> std::result::Result<u32, String> {
+pub(crate) fn mib(text: &str) -> std::result::Result<u32, String> {
     text.parse()
         .map_err(|_| "expected a number of MiB without a unit, such as 16384 for 16 GiB".to_owned())
 }

@@ -6,6 +6,8 @@ mod env_files;
 
 pub(super) use arguments::{Scale, Set};
 
+pub(super) use arguments::mib;
+
 use super::follow::follow;
 use crate::documents;
 use crate::shell::{Failure, Result, Session, printable, unique};

@@ -21,6 +21,9 @@ impl Before {
         for (app, before) in site.apps.iter().zip(self.0) {
             // The step may have replaced the data before it took the backup.
             let contains = &before & &app.required();
+            // An automatic backup must not be taken for one of the next step.
+            site.expect("no backup is in progress", async || !is_busy(site, app).await)
+                .await?;
             let snapshot = app.store.ledger.borrow().snapshot(contains);
             let listed = list(site, app).await?;
             let mut known = app.backups.borrow_mut();
@@ -50,6 +53,14 @@ pub async fn note_newest(site: &Site<'_>, app: &App, contents: Option<Snapshot>)
     let is_new = newest.0 > 0 && !known.contains_key(&newest);
     known.entry(newest).or_insert(contents);
     Ok(is_new)
+}
+
+/// Excludes the backups that are not known yet from restores.
+pub async fn ignore_new(site: &Site<'_>, app: &App) -> anyhow::Result<()> {
+    for backup in items(&list(site, app).await?["backups"]) {
+        app.backups.borrow_mut().entry(key(backup)).or_insert(None);
+    }
+    Ok(())
 }
 
 /// The listed backups that must restore, by number, newest first.

@@ -5,10 +5,11 @@ use crate::checks::{Check, backups, violation};
 use crate::site::{App, Database, Site};
 use anyhow::ensure;
 
-/// A dump is loaded with an empty search path, in which this constraint fails.
+/// A dump is loaded with a setting under which this constraint fails. A managed server is dumped if it seems to have a tablespace.
 const SPOIL: &str = "DROP TABLE IF EXISTS spoiled; \
-    CREATE OR REPLACE FUNCTION valid() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM records; RETURN true; END'; \
-    CREATE TABLE spoiled (id int CHECK (valid())); INSERT INTO spoiled VALUES (1);";
+    CREATE TABLE spoiled (id int CHECK (current_setting('check_function_bodies')::bool)); INSERT INTO spoiled VALUES (1);\n\
+    \\! cd $DATA_DIR/postgres/data/pg_tblspc && mkdir -p unused\n";
+const REPAIR: &str = "DROP TABLE IF EXISTS spoiled;\n\\! rmdir $DATA_DIR/postgres/data/pg_tblspc/unused\n";
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let apps = Vec::from_iter(site.apps.iter().filter(|app| app.database != Database::Sqlite));
@@ -18,8 +19,8 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         .insist(&format!("{} -o json", app.command("backup")))
         .await?
         .json();
-    sql(site, app, "DROP TABLE IF EXISTS spoiled;").await?;
-    backups::note_newest(site, app, None).await?;
+    sql(site, app, REPAIR).await?;
+    backups::ignore_new(site, app).await?;
 
     let line = format!(
         "{} {} --yes",
@@ -29,7 +30,8 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let failure = "the restore of a dump that cannot be loaded reported success";
     ensure!(!site.run(&line).await.is_ok(), violation(Check::Effects, failure));
     // The latest backup must be a good one again.
-    back_up::insist(site, app).await
+    back_up::insist(site, app).await?;
+    super::verify::clear_alarm(site, app).await
 }
 
 async fn sql(site: &Site<'_>, app: &App, statements: &str) -> anyhow::Result<()> {

@@ -46,6 +46,7 @@ mod rotate_keys;
 mod scale;
 mod switch;
 mod upgrade;
+mod verify;
 
 operations![
     back_up,
@@ -68,6 +69,7 @@ operations![
     scale,
     switch,
     upgrade,
+    verify,
 ];
 
 pub fn find(name: &str) -> Option<&'static Operation> {
@@ -79,6 +81,8 @@ pub async fn take_first_backups(site: &Site<'_>) -> anyhow::Result<()> {
     for app in &site.apps {
         site.home_of(app).await?;
         back_up::insist(site, app).await?;
+        // An add-on's first backup is from before the app has created its table.
+        crate::checks::backups::ignore_new(site, app).await?;
     }
     back_up_cluster::insist(site).await
 }

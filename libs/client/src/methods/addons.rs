@@ -1,8 +1,8 @@
 //! Add-ons, for clients.
 
-use crate::endpoints::{ADDON_ADD, ADDON_LIST, ADDON_REMOVE};
+use crate::endpoints::{ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE};
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::Addons;
+use crate::wire::addons::{AddonOptions, Addons};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
@@ -19,6 +19,18 @@ impl Client {
     pub async fn addon_add_and_deploy(&self, app: &str, addon: &str) -> Done {
         self.call(ADDON_ADD.with(&[&app, &addon])?.query("deploy", "true"))
             .await
+    }
+
+    /// Replaces the options of an add-on, or creates it with them. `deploy` is as in [`Client::addon_add_and_deploy`].
+    pub async fn addon_configure(
+        &self,
+        app: &str,
+        addon: &str,
+        options: &AddonOptions,
+        deploy: bool,
+    ) -> Done {
+        let call = ADDON_CONFIGURE.with(&[&app, &addon])?.json(options);
+        self.call(call.maybe("deploy", deploy.then_some("true"))).await
     }
 
     /// Deletes an add-on with its data and backups. With `abandon`, the add-on's server is not contacted.

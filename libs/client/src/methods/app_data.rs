@@ -2,10 +2,10 @@
 
 use super::files::Download;
 use crate::endpoints::{
-    APP_BACK_UP, APP_BACKUP_DELETE, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUPS, APP_DATA_ACKNOWLEDGE,
-    APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP, APP_DATA_LOAD, APP_DATA_MOVE,
-    APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE, NODE_DATA, NODE_EVACUATE, NODE_REMOVE,
-    STANDBY_ACTIVATE,
+    APP_BACK_UP, APP_BACKUP_DELETE, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUP_VERIFY, APP_BACKUPS,
+    APP_DATA_ACKNOWLEDGE, APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP,
+    APP_DATA_LOAD, APP_DATA_MOVE, APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE,
+    NODE_DATA, NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
 };
 use crate::transport::{Answer, Call, Client, Done, Error};
 use crate::wire::app_data::{Backups, Copies, Import, LoadDump, Move, NodeData, Restore};
@@ -50,6 +50,11 @@ impl Client {
     /// Ends the alarms about an app's data that need no repair.
     pub async fn app_data_acknowledge(&self, app: &str) -> Done {
         self.call(APP_DATA_ACKNOWLEDGE.with(&[&app])?).await
+    }
+
+    /// Starts a test of whether a backup of an add-on's service app restores.
+    pub async fn app_backup_verify(&self, app: &str, number: u64) -> Done {
+        self.call(APP_BACKUP_VERIFY.with(&[&app, &number])?).await
     }
 
     /// Deletes a backup of an app's data.

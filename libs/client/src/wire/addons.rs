@@ -1,6 +1,8 @@
 //! Add-ons: the databases and other services of apps.
 
+use super::common::Time;
 use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
 
 /// A list of add-ons.
@@ -45,6 +47,43 @@ pub struct Addon {
     pub external: bool,
     /// The names of the environment variables that the app receives.
     pub variables: Vec<String>,
+    /// The options in effect.
+    #[serde(default)]
+    pub options: AddonOptions,
+    /// Why the last change of options was not applied.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub options_error: Option<String>,
+    /// When the latest backup was stored.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backed_up_at: Option<Time>,
+    /// When the newest backup that is known to restore was tested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verified_at: Option<Time>,
+}
+
+/// The options of an add-on. Changing them restarts a managed server.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields, default)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct AddonOptions {
+    /// The server's release series, such as `17`. Fixed once the database exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The container image of the server, or of the client programs for an external server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub image: Option<String>,
+    /// The locale by which PostgreSQL sorts text, such as `en_US.UTF-8`. Fixed once the database exists.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub locale: Option<String>,
+    /// The PostgreSQL extensions to create, each as `NAME` or `NAME:SCHEMA`. Onward never drops an extension.
+    #[serde(skip_serializing_if = "BTreeSet::is_empty")]
+    pub extensions: BTreeSet<String>,
+    /// The server's memory limit, by which its caches are sized.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub memory_mib: Option<u32>,
+    /// Server settings, such as `max_connections`.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: BTreeMap<String, String>,
 }
 
 /// The lifecycle state of an add-on.

@@ -54,6 +54,9 @@ pub struct Backups {
     /// The result of the last import, for the service app of an add-on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_import: Option<Imported>,
+    /// The backup that is being verified.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verifying: Option<u64>,
 }
 
 /// A backup of an app's data.
@@ -77,6 +80,22 @@ pub struct Backup {
     /// Whether a restore never chooses it by default, because a user has discarded its data or its upload did not restore.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub rejected: bool,
+    /// The last test of whether it restores. Only the backups of add-ons are tested.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub verification: Option<Verification>,
+}
+
+/// The result of restoring a backup into a scratch server.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppBackupVerification)]
+pub struct Verification {
+    /// `verified`, `failed`, or `skipped` if the test is not possible.
+    pub outcome: String,
+    /// A summary of the restored data, or the reason for another outcome.
+    pub details: String,
+    /// When the test ended.
+    pub at: Time,
 }
 
 /// A restore or move in progress.

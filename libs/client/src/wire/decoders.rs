@@ -211,6 +211,7 @@ decoders! {
     access::RenewKeys,
     access::Rules,
     access::Ticket,
+    addons::AddonOptions,
     app_data::Import,
     app_data::LoadDump,
     app_data::Move,

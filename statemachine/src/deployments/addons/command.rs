@@ -1,5 +1,5 @@
 use super::types::*;
-use super::{Event, query};
+use super::{Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, configuration, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
@@ -28,6 +28,8 @@ pub enum Command {
     },
     /// As [`Command::Add`], and roll out the app once the add-on is ready. From feature level 12 on.
     AddAndDeploy { id: Id },
+    /// As [`Command::Add`], with new options. From feature level 12 on.
+    Configure { id: Id, options: Box<Options> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,12 +47,18 @@ pub enum Report {
     Dropped,
     /// Nothing of the add-on is left.
     Removed,
+    /// The requested options do not work, so the add-on keeps its previous ones. From feature level 12 on.
+    OptionsRefused {
+        reason: String,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Add { .. } | Command::AddAndDeploy { .. } => DiskEffect::Grows,
+            Command::Add { .. } | Command::AddAndDeploy { .. } | Command::Configure { .. } => {
+                DiskEffect::Grows
+            }
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
         }
     }
@@ -58,6 +66,11 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
+            Command::Configure { .. }
+            | Command::Report {
+                report: Report::OptionsRefused { .. },
+                ..
+            } => OPTIONS_FEATURE_LEVEL,
             _ => DETECTION_FEATURE_LEVEL,
         }
     }
@@ -66,7 +79,10 @@ impl Properties for Command {
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Add { id } | Command::AddAndDeploy { id } | Command::Remove { id, .. } => {
+            Command::Add { id }
+            | Command::AddAndDeploy { id }
+            | Command::Configure { id, .. }
+            | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
             Command::Report { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
@@ -98,6 +114,8 @@ pub enum Refusal {
     Required { id: Id },
     #[error("the report about {id} is outdated")]
     Stale { id: Id },
+    #[error(transparent)]
+    Option(OptionError),
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -105,20 +123,62 @@ fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 }
 
 pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
-    let event = match command {
-        Command::Add { id } => add(view, id)?,
+    Ok(Accepted::events(match command {
+        Command::Add { id } => add_and_inherit(view, id)?,
         Command::AddAndDeploy { id } => {
-            let deploy = Event::DeployRequested { id: id.clone() };
-            return Ok(Accepted::events(vec![add(view, id)?, deploy]));
+            let mut events = add_and_inherit(view, id)?;
+            events.push(Event::DeployRequested { id: id.clone() });
+            events
         }
-        Command::Remove { id, abandon } => remove(view, id, *abandon)?,
+        Command::Configure { id, options } => configure(view, id, options)?,
+        Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
             requested,
             report,
-        } => accept(view, id, *requested, report)?,
-    };
-    Ok(Accepted::event(event))
+        } => vec![accept(view, id, *requested, report)?],
+    }))
+}
+
+/// A new add-on of an environment or a preview starts with the options of its parent's. Below feature level 12, none has any.
+fn add_and_inherit(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>> {
+    let mut events = vec![add(view, id)?];
+    if query::get(view, id)?.is_none()
+        && let Some(parent) = apps::get(view, &id.app)?.and_then(|row| row.spec.delivery.parent)
+    {
+        let options = Box::new(
+            configuration(
+                view,
+                &Id {
+                    app: parent.app,
+                    ..id.clone()
+                },
+            )?
+            .applied,
+        );
+        if *options != Options::default() {
+            events.push(Event::OptionsRequested {
+                id: id.clone(),
+                options,
+            });
+        }
+    }
+    Ok(events)
+}
+
+fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, Stop<Refusal>> {
+    let requested = add(view, id)?;
+    if let Err(error) = options.check(query::get(view, id)?.as_ref(), &configuration(view, id)?.applied) {
+        return refuse(Refusal::Option(error));
+    }
+    let options = Box::new(options.clone());
+    Ok(vec![
+        requested,
+        Event::OptionsRequested {
+            id: id.clone(),
+            options,
+        },
+    ])
 }
 
 /// Why an add-on cannot be requested now, if it cannot.
@@ -205,6 +265,10 @@ fn accept(view: &dyn View, id: &Id, requested: Revision, report: &Report) -> Res
             }
         }
         (Report::Failed { reason }, ..) => Event::Failed {
+            id: id.clone(),
+            reason: bounded(reason, REASON_BYTES_MAX),
+        },
+        (Report::OptionsRefused { reason }, State::Creating, _) => Event::OptionsRefused {
             id: id.clone(),
             reason: bounded(reason, REASON_BYTES_MAX),
         },

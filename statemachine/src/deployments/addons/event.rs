@@ -1,3 +1,4 @@
+use super::options::{CONFIGURATIONS, Options, configuration};
 use super::types::*;
 use crate::core::{Context, Fault, Revision, Txn};
 use crate::deployments::apps::Name;
@@ -34,6 +35,14 @@ pub enum Event {
     DeployRequested {
         id: Id,
     },
+    OptionsRequested {
+        id: Id,
+        options: Box<Options>,
+    },
+    OptionsRefused {
+        id: Id,
+        reason: String,
+    },
 }
 
 impl Event {
@@ -45,6 +54,8 @@ impl Event {
             | Event::Failed { id, .. }
             | Event::Removing { id, .. }
             | Event::DeployRequested { id }
+            | Event::OptionsRequested { id, .. }
+            | Event::OptionsRefused { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -69,7 +80,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         requested_at: ctx.now,
     });
     row.failure = None;
-    if matches!(event, Event::Requested { .. } | Event::Removing { .. }) {
+    if matches!(
+        event,
+        Event::Requested { .. } | Event::OptionsRefused { .. } | Event::Removing { .. }
+    ) {
         row.requested = ctx.revision;
         row.requested_at = ctx.now;
     }
@@ -77,7 +91,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     if matches!(event, Event::Ready { .. } | Event::Removing { .. }) && DEPLOYS.contains(txn, &key)? {
         DEPLOYS.delete(txn, &key);
     }
+    evolve_options(txn, event)?;
     match event {
+        Event::OptionsRequested { .. } | Event::OptionsRefused { .. } => {}
         Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
@@ -104,5 +120,25 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
     }
     ADDONS.put(txn, &key, &row);
+    Ok(())
+}
+
+fn evolve_options(txn: &mut Txn<'_>, event: &Event) -> Result<(), Fault> {
+    let key = event.id().key();
+    let mut row = configuration(txn, event.id())?;
+    match (event, row.requested.take()) {
+        (Event::OptionsRequested { options, .. }, _) => {
+            row.requested = Some(Options::clone(options));
+            row.error = None;
+        }
+        (Event::OptionsRefused { reason, .. }, _) => row.error = Some(reason.clone()),
+        (Event::Ready { .. }, Some(requested)) => row.applied = requested,
+        (Event::Removed { .. }, _) if CONFIGURATIONS.contains(txn, &key)? => {
+            CONFIGURATIONS.delete(txn, &key);
+            return Ok(());
+        }
+        _ => return Ok(()),
+    }
+    CONFIGURATIONS.put(txn, &key, &row);
     Ok(())
 }

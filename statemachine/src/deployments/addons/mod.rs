@@ -8,11 +8,12 @@
 //!
 //! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data.
 //!
-//! Owns the `addons`, `addon services` and `addon deploys` tables. Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services`, `addon deploys` and `addon options` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
 mod event;
+mod options;
 mod query;
 mod types;
 
@@ -20,6 +21,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, Report, check_add, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use options::{Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, configuration};
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, list, of_app, required, served_by, services};
 pub(crate) use types::TABLES;

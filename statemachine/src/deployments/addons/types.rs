@@ -61,6 +61,10 @@ pub enum State {
 }
 
 impl Addon {
+    pub fn has_been_ready(&self) -> bool {
+        !self.variables.is_empty()
+    }
+
     pub fn is_removing(&self) -> bool {
         matches!(self.state, State::Removing { .. })
     }
@@ -93,4 +97,4 @@ pub(super) const SERVICES: Table<Name, Id> = Table::new(keys::ADDON_SERVICES, "a
 /// The add-ons whose apps are rolled out once they are ready.
 pub(super) const DEPLOYS: Table<(Name, String), ()> = Table::new(keys::ADDON_DEPLOYS, "addon deploys");
 
-pub(crate) const TABLES: Tables = &[&ADDONS, &SERVICES, &DEPLOYS];
+pub(crate) const TABLES: Tables = &[&ADDONS, &SERVICES, &DEPLOYS, &super::options::CONFIGURATIONS];

@@ -26,6 +26,11 @@ pub struct Backup {
     pub keep: u32,
     /// Whether the app starts elsewhere from its last backup when its node is lost.
     pub failover: bool,
+    /// For how many days the last backup is kept too. Stored by [`Spec`](super::Spec), as is the next field.
+    #[serde(skip)]
+    pub keep_daily: u32,
+    #[serde(skip)]
+    pub keep_weekly: u32,
 }
 
 impl Default for Backup {
@@ -37,6 +42,8 @@ impl Default for Backup {
             restore: None,
             keep: BACKUPS_KEPT_DEFAULT,
             failover: false,
+            keep_daily: 0,
+            keep_weekly: 0,
         }
     }
 }
@@ -46,6 +53,14 @@ pub(super) fn check(backup: &Backup) -> Result<(), Refusal> {
         command
             .as_ref()
             .map_or(Ok(()), |command| check_command(field, command))?;
+    }
+    for (field, count) in [
+        ("backup.keep_daily", backup.keep_daily),
+        ("backup.keep_weekly", backup.keep_weekly),
+    ] {
+        if count > KEPT_MAX {
+            return refuse(field, "must be at most 100");
+        }
     }
     match backup {
         Backup {

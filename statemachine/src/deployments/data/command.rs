@@ -146,6 +146,10 @@ pub enum Refusal {
         "app `{app}` must be the running service app of an add-on to load a dump; if it is stopped, run `onward app start {app}`, and retry"
     )]
     NotRunning { app: Name },
+    #[error(
+        "cannot verify this backup of app `{app}`: only a running add-on can verify backups, and not the file copies that are taken while it is stopped"
+    )]
+    NotVerifiable { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

@@ -1,11 +1,11 @@
 //! The data directories of an app: which one is current, which copies the nodes have, and what is being done to them.
 
-use super::{Backup, Backups, Data, Imported, Load, UPLOADED};
+use super::{Backup, Backups, Data, Imported, Load, UPLOADED, Verification, Verifying};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, View};
 use crate::deployments::apps::Name;
 use crate::keys;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// The feature level from which data directories have identities, and restores can be reverted.
@@ -228,6 +228,15 @@ pub struct Directories {
     /// Whether the data is to move away as soon as its node is drained or an observer.
     pub is_leaving: bool,
     pub absence: Option<Absence>,
+    /// Whether a backup was requested during the one in progress, which may lack the latest writes.
+    pub is_backup_queued: bool,
+    pub verifying: Option<Verifying>,
+    /// The last result for each backup.
+    pub verifications: BTreeMap<u64, Verification>,
+    /// When the last verification of the current data ended, with any outcome.
+    pub tested_at: Option<Millis>,
+    /// A backup that did not restore, until it or a later one does. It may have been deleted.
+    pub unrestorable: Option<u64>,
 }
 
 impl Observation {

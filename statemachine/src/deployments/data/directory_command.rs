@@ -2,7 +2,7 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
-use super::{DirectoryEvent, Event, LoadOutcome, PATH_BYTES_MAX, Refusal};
+use super::{DirectoryEvent, Event, LoadOutcome, PATH_BYTES_MAX, Refusal, VerifyOutcome};
 use crate::core::{NodeId, Range, Revision, check_label};
 use crate::deployments::apps;
 use crate::deployments::instances::bounded;
@@ -86,6 +86,15 @@ pub enum DirectoryCommand {
         path: String,
         saves: bool,
     },
+    /// Test whether a backup of an add-on restores.
+    Verify {
+        backup: u64,
+    },
+    FinishVerification {
+        since: Revision,
+        outcome: VerifyOutcome,
+        details: String,
+    },
 }
 
 impl DirectoryCommand {
@@ -102,7 +111,13 @@ impl DirectoryCommand {
         use DirectoryCommand::*;
         matches!(
             self,
-            Use { .. } | Undo | Delete { .. } | DeleteBackup { .. } | Acknowledge | Import { .. }
+            Use { .. }
+                | Undo
+                | Delete { .. }
+                | DeleteBackup { .. }
+                | Acknowledge
+                | Import { .. }
+                | Verify { .. }
         )
     }
 }
@@ -149,6 +164,15 @@ impl Draft<'_> {
             }
             DirectoryCommand::ExpireLoad { since } => {
                 self.expire_load(since);
+                Ok(())
+            }
+            DirectoryCommand::Verify { backup } => self.begin_verification(backup),
+            DirectoryCommand::FinishVerification {
+                since,
+                outcome,
+                ref details,
+            } => {
+                self.finish_verification(since, outcome, details);
                 Ok(())
             }
             DirectoryCommand::Interrupt => {

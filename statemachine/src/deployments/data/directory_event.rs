@@ -80,6 +80,13 @@ pub enum DirectoryEvent {
         backup: Option<u64>,
     },
     ImportEnded(super::Imported),
+    /// Whether another backup is to follow the one in progress.
+    BackupQueued(bool),
+    VerificationBegan(super::Verifying),
+    VerificationEnded {
+        backup: u64,
+        result: super::Verification,
+    },
 }
 
 pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> Result<(), Fault> {
@@ -118,6 +125,8 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             if restored.is_some_and(|backup| row.undo != Some(Undo::Backup(backup))) {
                 row.undo = None;
             }
+            row.verifying = None;
+            row.is_backup_queued = false;
             row.operation = Some(Operation::clone(operation));
             if let Some(previous) = row.previous().cloned() {
                 let id = previous.identity.map(|identity| identity.id);
@@ -170,6 +179,7 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
         }
         &DirectoryEvent::Overwritten { backup } => {
             row.undo = backup.map(Undo::Backup);
+            row.tested_at = None;
             if let Some(backup) = backup {
                 row.final_backups.insert(backup);
                 row.last_backup = None;
@@ -191,6 +201,8 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             row.origin = origin;
         }
         &DirectoryEvent::BackupDeleted { backup } => {
+            row.verifications.remove(&backup);
+            row.verifying.take_if(|it| it.backup == backup);
             row.final_backups.remove(&backup);
             row.rejected_backups.remove(&backup);
             row.last_backup.take_if(|last| *last == backup);
@@ -206,6 +218,9 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
             row.emptied = None;
             clear_failure(txn, app)?;
         }
+        DirectoryEvent::BackupQueued(is_queued) => row.is_backup_queued = *is_queued,
+        DirectoryEvent::VerificationBegan(verifying) => row.verifying = Some(*verifying),
+        DirectoryEvent::VerificationEnded { backup, result } => row.end_verification(*backup, result),
         DirectoryEvent::EvacuationRequested => row.is_leaving = true,
         DirectoryEvent::AbsenceSet { absence } => row.absence = *absence,
         DirectoryEvent::Interrupted => {

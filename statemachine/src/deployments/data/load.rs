@@ -46,6 +46,7 @@ pub enum LoadOutcome {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     pub since: Revision,
+    pub at: Millis,
     pub outcome: LoadOutcome,
     /// What the hook has dropped or changed, or why the import failed.
     pub details: String,
@@ -187,6 +188,7 @@ impl Draft<'_> {
         }
         self.record(DirectoryEvent::ImportEnded(Imported {
             since: load.since,
+            at: self.ctx.now,
             outcome,
             details: bounded(details, REASON_BYTES_MAX),
         }));

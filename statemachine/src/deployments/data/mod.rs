@@ -23,8 +23,10 @@ mod event;
 mod load;
 mod nodes;
 mod restores;
+mod retention;
 mod switch;
 mod types;
+mod verification;
 
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
@@ -41,5 +43,7 @@ pub use load::{Imported, Load, LoadOutcome, LoadSource, LoadStep};
 pub use nodes::{
     NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
 };
+pub use retention::retained;
 pub(crate) use types::TABLES;
 pub use types::*;
+pub use verification::{Verification, VerifyOutcome, Verifying};

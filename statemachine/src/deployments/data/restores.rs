@@ -18,6 +18,13 @@ impl Draft<'_> {
             BackupCommand::Ask | BackupCommand::Import { .. } if self.row.load().is_some() => {
                 self.refuse(|app| Refusal::Busy { app })
             }
+            BackupCommand::Ask => {
+                let is_queued = !self.decide_as_before(command)?;
+                if is_queued != self.row.is_backup_queued {
+                    self.record(DirectoryEvent::BackupQueued(is_queued));
+                }
+                Ok(())
+            }
             BackupCommand::Made { .. } | BackupCommand::Import { .. } => self.add_backup(command),
             BackupCommand::Loaded { .. } => self.loaded_in_place(command),
             BackupCommand::Fail { .. } => {
@@ -36,9 +43,7 @@ impl Draft<'_> {
                 self.forget();
                 self.decide_as_before(command).map(drop)
             }
-            BackupCommand::Ask | BackupCommand::Resumed | BackupCommand::Forget => {
-                self.decide_as_before(command).map(drop)
-            }
+            BackupCommand::Resumed | BackupCommand::Forget => self.decide_as_before(command).map(drop),
         }
     }
 
@@ -187,7 +192,7 @@ impl Draft<'_> {
             .events
             .pop();
         let Some(Event::Backups {
-            event: BackupEvent::Made { backup, keep },
+            event: BackupEvent::Made { backup, .. },
             ..
         }) = made
         else {
@@ -216,13 +221,20 @@ impl Draft<'_> {
         if let Some(backup) = if is_import { protected } else { Some(number) } {
             self.record(DirectoryEvent::BackedUp { backup });
         }
+        let mut kept = super::retained(
+            &self.backups,
+            &self.row,
+            &self.declared()?.spec.backup,
+            self.ctx.now,
+        );
+        kept.extend(protected);
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
-        let expired = older
-            .filter(|number| !self.row.final_backups.contains(number))
-            .skip(keep.saturating_sub(1) as usize)
-            .filter(|number| Some(*number) != protected);
-        for backup in Vec::from_iter(expired) {
+        for backup in Vec::from_iter(older.filter(|number| !kept.contains(number))) {
             self.record(DirectoryEvent::BackupDeleted { backup });
+        }
+        if self.row.is_backup_queued && !is_import {
+            self.record(DirectoryEvent::BackupQueued(false));
+            self.record_backups(BackupEvent::Asked);
         }
         Ok(())
     }

@@ -40,6 +40,14 @@ function addonState({ state: lifecycle, failure, health, health_reason: reason }
   return state(shown, shown === "ready" ? "well" : "fair");
 }
 
+/** @param {Schemas["AppBackup"]} backup */
+function verified({ verification }) {
+  if (!verification) return undefined;
+  const { outcome, details, at } = verification;
+  if (outcome === "verified") return state([when(at), `: ${details}`], "well");
+  return state(prose(`${outcome}: ${details}`), outcome === "failed" ? "bad" : "fair");
+}
+
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
   const { addons } = await get("/v1/addons", { app: app.name });
@@ -83,6 +91,7 @@ function backupList(holder, { backups, backing_up, restoring, failure }, canChan
   const cells = {
     Backup: (one) => one.backup,
     Taken: (one) => when(one.made_at),
+    "Verified?": verified,
     "Size#": numeric((one) => one.size, size),
     actions: canChange && ((one) => rowButton("Restore", `backup ${one.backup} of ${holder.name}`, () => restore(holder, one))),
   };

@@ -58,6 +58,12 @@ pub struct Backup {
     /// The number of backups to retain in the cluster (1 to 100). Default: 3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub keep: Option<u32>,
+    /// Also retain the last backup of each of this many days that have one, in UTC (0 to 100). Default: 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_daily: Option<u32>,
+    /// Also retain the last backup of each of this many weeks that have one (0 to 100). Default: 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keep_weekly: Option<u32>,
     /// Whether to restart the app on another node from its latest backup if its node is lost. Data written after that
     /// backup is lost. Default: `false`.
     #[serde(skip_serializing_if = "std::ops::Not::not")]

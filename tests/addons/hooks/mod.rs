@@ -1,5 +1,7 @@
 //! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
 
+mod servers;
+
 use crate::support::{eventually, free_ports};
 use nix::sys::signal::{Signal, kill, killpg};
 use nix::unistd::Pid;
@@ -233,9 +235,32 @@ impl Addon {
     }
 
     fn restore(&self, dump: &[u8]) -> Output {
+        self.feed("restore", dump)
+    }
+
+    /// Checks the probe, and that verification tells a whole backup from a truncated one.
+    fn check_backup(&self) {
+        let variables = self
+            .variables
+            .iter()
+            .map(|(name, value)| format!("{name}={value}\n"));
+        succeeded(self.feed("probe", String::from_iter(variables).as_bytes()));
+        let dumped = self.command("dump").env("ADDON_PURPOSE", "backup").output();
+        let backup = succeeded(dumped.expect("the hook runs"));
+        let summary = text(&succeeded(self.feed("verify", &backup)));
+        assert!(
+            summary.contains(" with ") && !summary.contains(" with 0"),
+            "{summary}"
+        );
+        let truncated = self.feed("verify", &backup[..backup.len() / 2]);
+        assert!(matches!(truncated.status.code(), Some(1 | 65)), "{truncated:?}");
+        assert!(self.has("kept"));
+    }
+
+    fn feed(&self, verb: &str, dump: &[u8]) -> Output {
         let path = self.directory.path().join("input");
         fs::write(&path, dump).expect("writable");
-        self.command("restore")
+        self.command(verb)
             .stdin(File::open(path).expect("readable"))
             .output()
             .expect("the hook runs")
@@ -291,6 +316,8 @@ fn check_managed(service: &'static Service) -> Addon {
     addon.serve();
     assert!(addon.has("kept"));
     assert!(!addon.has("dropped"), "the restore did not survive a crash");
+    addon.ensure();
+    addon.check_backup();
     addon
 }
 
@@ -324,6 +351,7 @@ fn check_external(service: &'static Service, url: &str, trespass: impl Fn(&Addon
     let variables = first.variables.clone();
     first.ensure();
     assert_eq!(first.variables, variables);
+    first.check_backup();
     check_restore(&first, &second);
 
     let read = |addon: &Addon| {

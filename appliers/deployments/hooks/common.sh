@@ -1,0 +1,282 @@
+# shellcheck shell=sh disable=SC2034,SC2154 # the hooks set $state, and use the variables that these functions set
+# Functions that the database hooks share. Onward replaces the line that sources this file with its content.
+set -eu
+umask 077
+
+fail() {
+    printf '%s\n' "$*" >&2
+    exit 1
+}
+
+# Ends a restore that has not touched the data.
+reject() {
+    printf '%s; nothing was changed\n' "$*" >&2
+    exit 65
+}
+
+has() { command -v "$1" >/dev/null 2>&1; }
+
+percent_decode() {
+    ENCODED=$1 LC_ALL=C awk 'function digit(at) { return index("0123456789abcdef", tolower(substr(text, at, 1))) - 1 }
+    BEGIN {
+        text = ENVIRON["ENCODED"]
+        while (match(text, /%[0-9A-Fa-f][0-9A-Fa-f]/)) {
+            printf "%s%c", substr(text, 1, RSTART - 1), 16 * digit(RSTART + 1) + digit(RSTART + 2)
+            text = substr(text, RSTART + 3)
+        }
+        printf "%s", text
+    }'
+}
+
+# Splits $ADDON_SERVER into the url_* variables. $1 is the default port. Errors never quote the URL, which has a password.
+parse_server_url() {
+    rest=${ADDON_SERVER#*://}
+    login=
+    case $rest in *@*) login=${rest%@*} rest=${rest##*@} ;; esac
+    url_user=$(percent_decode "${login%%:*}")
+    url_password=
+    case $login in *:*) url_password=$(percent_decode "${login#*:}") ;; esac
+    url_query=
+    case $rest in *\?*) url_query=${rest#*\?} ;; esac
+    address=${rest%%[/?]*}
+    url_port=$1
+    case ${address##*\]} in *:*) url_port=${address##*:} address=${address%:*} ;; esac
+    url_host=${address#\[}
+    url_host=${url_host%\]}
+    case $url_port in '' | *[!0-9]*) fail "the server URL has an invalid port" ;; esac
+    case $url_host in '' | *[!A-Za-z0-9.:_-]*) fail "the server URL must have exactly one host name or IP address" ;; esac
+}
+
+# Prints HOST:PORT for a URL.
+url_address() {
+    case $1 in
+    *:*) echo "[$1]:$2" ;;
+    *) echo "$1:$2" ;;
+    esac
+}
+
+create_work_directory() {
+    work=$(mktemp -d)
+    trap 'stop_scratch; rm -rf "$work"' EXIT
+    trap 'exit 143' HUP INT TERM
+}
+
+# Stores standard input as $work/dump, so that it can be checked before any data changes.
+receive_dump() {
+    cat >"$work/dump"
+    if [ "$(od -An -N2 -tx1 "$work/dump" | tr -d ' ')" = 1f8b ]; then
+        gzip -dc <"$work/dump" >"$work/unpacked" || reject "the compressed dump is truncated or corrupt"
+        mv "$work/unpacked" "$work/dump"
+    fi
+    [ -s "$work/dump" ] || reject "the dump is empty"
+}
+
+# Retries a command until it succeeds.
+wait_for_server() {
+    deadline=$(($(date +%s) + 60))
+    until reason=$("$@" 2>&1); do
+        [ "$(date +%s)" -lt "$deadline" ] || fail "the server is not ready after 60 s: $reason"
+        [ -z "${SCRATCH_PID:-}" ] || kill -0 "$SCRATCH_PID" 2>/dev/null || fail "the server has exited"
+        sleep 0.1
+    done
+}
+
+# The server inherits the lock, so it is held until the last process of the server has exited.
+lock_state() {
+    mkdir -p "$state"
+    exec 9<"$state"
+    flock -w 60 9 || fail "another server is still using $state"
+}
+
+# The administrator has a separate password, because the app knows $ADDON_PASSWORD.
+create_admin_password() {
+    [ ! -s "$state/admin-password" ] || return 0
+    od -An -N24 -tx1 /dev/urandom | tr -d ' \n' >"$state/admin-password.new"
+    sync "$state/admin-password.new"
+    mv "$state/admin-password.new" "$state/admin-password"
+}
+
+# An orphaned earlier restore may still be running.
+lock_restore() {
+    exec 8<"$DATA_DIR"
+    flock -w 600 8 || fail "another restore is still in progress; try again later"
+}
+
+# A server that has had data never starts again with an empty database.
+require_data() {
+    [ -d "$state/data" ] || [ ! -e "$DATA_DIR/initialized" ] ||
+        fail "$state/data is missing; put it back, or restore a backup with \`onward addon restore\`"
+}
+
+# Options
+
+: "${ADDON_VERSION:=}" "${ADDON_LOCALE:=}" "${ADDON_EXTENSIONS:=}" "${ADDON_MEMORY_MIB:=}" "${ADDON_SETTINGS:=}"
+
+# Fails if a setting is not among the arguments.
+allow_settings() {
+    for setting in $ADDON_SETTINGS; do
+        case " $* " in *" ${setting%%=*} "*) ;; *) fail "unsupported setting ${setting%%=*}; supported settings: ${*:-none}" ;; esac
+    done
+}
+
+refuse_postgres_options() {
+    [ -z "$ADDON_LOCALE$ADDON_EXTENSIONS" ] || fail "only PostgreSQL has the options --locale and --extension"
+}
+
+# Fails unless program $1 is of the requested release series.
+require_version() {
+    [ -n "$ADDON_VERSION" ] || return 0
+    installed=$("$1" --version | grep -oE '[ =v][0-9]+\.[0-9]+\.[0-9]+' | head -n 1 | cut -c 2-)
+    case $installed. in "$ADDON_VERSION".*) ;; *) fail "$1 $installed is installed instead of $ADDON_VERSION" ;; esac
+}
+
+# Physical backups
+#
+# A physical backup is a tar archive. Its first file is `onward-physical-KIND`, which contains the database's name. The hook's
+# `copy_data DIR` adds the server's files, and its `extract_data DIR TARGET` reads them. `finish_restore` runs once the
+# restored server is up.
+
+finish_restore() { :; }
+
+is_physical() { [ "$(head -c 100 "$1" 2>/dev/null | tr -d '\0')" = "onward-physical-${state##*/}" ]; }
+
+# Whether the temporary directory can take $1 KiB and stay 1 GiB from full. It may share its disk with the live database.
+has_space() { [ "$(df -Pk "${TMPDIR:-/tmp}" | awk 'NR == 2 { print $4 }')" -gt $(($1 + 1048576)) ]; }
+
+# Whether $1 KiB fit into the machine and this cgroup. Otherwise, the kernel might kill the live server.
+has_memory() {
+    group=/sys/fs/cgroup$(sed -n 's/^0:://p' /proc/self/cgroup)
+    if limit=$(grep -sx '[0-9]*' "$group/memory.max"); then
+        [ $((limit - $(sed -n 's/^anon //p' "$group/memory.stat"))) -gt $(($1 * 1024)) ] || return 1
+    fi
+    [ "$(awk '/^MemAvailable/ { print $2 }' /proc/meminfo)" -gt "$1" ]
+}
+
+size_of() { du -sk "$1" 2>/dev/null | awk '{ size = $1 } END { printf "%.0f", size }'; }
+
+wants_physical_backup() {
+    [ "$ADDON_MODE:${ADDON_PURPOSE:-}" = managed:backup ] || return 1
+    has_space $((2 * $(size_of "$state"))) && return
+    echo "warning: taking a dump, because a physical backup requires twice the database's size plus 1 GiB of free space" >&2
+    return 1
+}
+
+print_physical_backup() {
+    create_work_directory
+    echo "$ADDON_NAME" >"$work/onward-physical-${state##*/}"
+    copy_data "$work/files"
+    cp "$state/admin-password" "$work"
+    tar -c -C "$work" "onward-physical-${state##*/}" admin-password files
+}
+
+# Creates the server's data from the physical backup that a restore has put into a new $DATA_DIR, if there is one.
+unpack() {
+    if [ -d "$state/data" ] || ! is_physical "$DATA_DIR/backup/dump"; then return 0; fi
+    rm -rf "$state/unpacked" "$state/data.new"
+    mkdir -p "$state/unpacked" "$state/data.new"
+    tar -x --no-same-owner -C "$state/unpacked" <"$DATA_DIR/backup/dump"
+    extract_data "$state/unpacked/files" "$state/data.new"
+    mv "$state/unpacked/admin-password" "$state"
+    rm -r "$state/unpacked"
+    touch "$state/from-backup"
+    sync -f "$state"
+    mv "$state/data.new" "$state/data"
+}
+
+# As `receive_dump`, but also accepts a physical backup. Exits if the server has already started from that backup.
+receive_backup() {
+    if [ "${ADDON_PURPOSE:-}" = backup ] && [ -e "$state/from-backup" ]; then
+        rm "$state/from-backup"
+        finish_restore
+        exit 0
+    fi
+    receive_dump
+    is_physical "$work/dump" || return 0
+    source_name=$(tar -xOf "$work/dump" "onward-physical-${state##*/}") || reject "the backup is truncated or corrupt"
+    case $source_name in '' | *[!a-z0-9_]*) reject "the backup is corrupt" ;; esac
+    if ! start_scratch import "$source_name" || ! in_scratch dump >"$work/dump"; then
+        reject "cannot convert the physical backup to a dump"
+    fi
+    stop_scratch
+}
+
+# Scratch servers
+
+scratch=
+scratch_pid=
+
+# Replaces this shell with the hook, for the scratch server. It has the default settings, which need little memory.
+exec_in_scratch() {
+    DATA_DIR=$scratch HOST=127.0.0.1 PORT=$scratch_port ADDON_HOST=127.0.0.1 ADDON_PORT=$scratch_port ADDON_MODE=managed \
+        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' SCRATCH_PID=$scratch_pid \
+        exec nice setpriv --pdeathsig TERM "$0" "$@" 7<&-
+}
+
+in_scratch() (exec_in_scratch "$@")
+
+# Restores $work/dump into a temporary server, by the same steps as a real restore. $1 names its directory, and $2 the database.
+start_scratch() {
+    # Onward does not mistake the files in `.cache` for a database that an app has misplaced.
+    parent=${TMPDIR:-/tmp}/.cache
+    (umask 066 && mkdir -p "$parent") && exec 7>"$parent/$1.lock" && flock -w 60 7 || return
+    scratch=$parent/$1 scratch_name=$2
+    rm -rf "$scratch" && mkdir -p "$scratch/backup" && mv "$work/dump" "$scratch/backup/dump" || return
+    while scratch_port=$((32768 + $(od -An -N2 -tu2 /dev/urandom) % 28000)); do
+        grep -qs ":$(printf %04X $scratch_port) " /proc/net/tcp /proc/net/tcp6 || break
+    done
+    if is_physical "$scratch/backup/dump"; then
+        started=$(date +%s)
+        in_scratch unpack >&2 || return
+        [ "$1" != verify ] || [ $(($(date +%s) - started)) -lt 3000 ] ||
+            fail "unpacking takes almost the hour that a restore allows; also keep a dump from \`onward addon export\`"
+    fi
+    exec_in_scratch serve >"$scratch/log" 2>&1 &
+    scratch_pid=$!
+    in_scratch ensure >/dev/null || {
+        tail -n 10 "$scratch/log" >&2
+        return 1
+    }
+    (export ADDON_PURPOSE=backup && exec_in_scratch restore) <"$scratch/backup/dump" >&2
+}
+
+stop_scratch() {
+    if [ -n "$scratch_pid" ] && kill "$scratch_pid" 2>/dev/null; then wait "$scratch_pid" || true; fi
+    [ -z "$scratch" ] || rm -rf "$scratch"
+    scratch='' scratch_pid=''
+}
+
+# Ends a verification that is not possible here.
+skip() {
+    printf '%s\n' "$*" >&2
+    exit 69
+}
+
+# Verifies $work/dump, whose data takes about $1 KiB. The hook's `describe` queries the database as the app's user.
+verify_in_scratch() {
+    has_space $((2 * $1)) || fail "not enough disk space to test the backup: it requires $(($1 / 512 + 1024)) MiB"
+    has_memory 163840 || skip "not enough free memory for a scratch server (160 MiB)"
+    method=dump
+    if is_physical "$work/dump"; then method='physical backup'; fi
+    start_scratch verify "$ADDON_NAME" || fail "the $method does not restore"
+    in_scratch dump >/dev/null || fail "the restored data cannot be read"
+    contents=$(in_scratch describe) || fail "the app's user cannot query the restored data"
+    report "$method" "$contents"
+}
+
+report() { echo "$1 with $2" | sed 's/\( with 1 [a-z]*\)s/\1/'; }
+
+# Connects with the app's variables, which are on standard input, and makes a trial backup if $1 is `backup`.
+probe() {
+    [ "$ADDON_MODE" != managed ] || check
+    variables=$(sed "s/${ADDON_HOST:-^}/${ADDON_ADDRESS:-${ADDON_HOST:-}}/")
+    while IFS= read -r variable; do export "${variable?}"; done <<VARIABLES
+$variables
+VARIABLES
+    # The private port of a managed server opens shortly after the server.
+    deadline=$(($(date +%s) + 10))
+    until reason=$(ADDON_MODE=external "$0" describe 2>&1); do
+        [ "$(date +%s)" -lt "$deadline" ] || fail "cannot connect with the app's variables: $reason"
+        sleep 0.2
+    done
+    [ "${1:-}" != backup ] || ADDON_PURPOSE=backup "$0" dump >/dev/null || fail "the trial backup failed"
+}

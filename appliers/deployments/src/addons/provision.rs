@@ -1,0 +1,328 @@
+//! The steps that make an add-on ready: choosing its server, deploying its service app, `ensure` and a probe.
+
+use super::hook::{AddonHook, default_image, parse_variables};
+use super::operations::{Operation, REDACTED, new_credentials};
+use super::service::{
+    allow_physical_backups, apply_options, declaration, new_service, option_variables, schedule_backups,
+    source,
+};
+use super::variables::Credentials;
+use onward_runner_host::hooks::TIMEOUT;
+use onward_statemachine::deployments::addons::{OPTIONS_FEATURE_LEVEL, Options, Report, Service, State};
+use onward_statemachine::deployments::{apps, instances, nodes, releases};
+use onward_statemachine::files::Digest;
+use onward_statemachine::{Command, Fault, Revision, View, files, secrets};
+use sha2::{Digest as _, Sha256};
+use std::io::{Seek, Write};
+
+/// How many rollouts are searched for the last deploy. Restarts may have followed it.
+const RECENT_ROLLOUTS: usize = 10;
+
+impl Operation<'_> {
+    fn options(&self) -> &Options {
+        self.configuration.wanted()
+    }
+
+    /// Whether every server has hooks that know options, probes and physical backups.
+    fn is_upgraded(&self) -> bool {
+        self.pass.status.feature_level >= OPTIONS_FEATURE_LEVEL
+    }
+
+    fn check_options(&self, hook: &AddonHook, is_external: bool) -> Result<(), String> {
+        let options = self.options();
+        let is_for_server =
+            options.version.is_some() || options.memory_mib.is_some() || !options.settings.is_empty();
+        if is_external && is_for_server {
+            return Err(
+                "the version, memory and settings of an external server are up to its administrator"
+                    .to_owned(),
+            );
+        }
+        if option_variables(options)
+            .iter()
+            .any(|(_, value)| !value.is_empty())
+            && !hook.supports("options")
+        {
+            return Err(format!(
+                "add-on `{}` has no options except its image",
+                self.task.id.kind
+            ));
+        }
+        Ok(())
+    }
+
+    pub(super) async fn assign(&self) -> Result<Vec<Command>, String> {
+        let kind = &self.task.id.kind;
+        let hook = self.hook()?;
+        let server_secret = self.node.config.get().addon_servers.get(kind).cloned();
+        self.check_options(&hook, server_secret.is_some())?;
+        match &server_secret {
+            None => drop(self.image(&hook).await?),
+            Some(name) if self.pass.read(|view| secrets::get(view, name)).is_none() => {
+                return Err(format!(
+                    "secret `{name}`, which `apps.addon_servers` names, does not exist; store the server's administrator URL with `onward secret put {name}`"
+                ));
+            }
+            Some(_) => {}
+        }
+        let service = new_service(&self.task.id, server_secret);
+        let mut commands = self.store_secret(&service, &new_credentials())?;
+        commands.push(self.report(Report::Assigned(service)));
+        Ok(commands)
+    }
+
+    /// The image of a service app; `None` if the programs are installed.
+    async fn image(&self, hook: &AddonHook) -> Result<Option<String>, String> {
+        let kind = &self.task.id.kind;
+        let options = self.options();
+        let profiles = self.pass.read(|view| nodes::places(view));
+        let offers = Vec::from_iter(profiles.values().filter_map(|profile| profile.offer));
+        let has_containers = offers.iter().any(|offer| offer.containers);
+        if options.image.is_some() && !has_containers {
+            return Err("an image requires a container runtime, and no node has one".to_owned());
+        }
+        if let Some(image) = options
+            .image
+            .as_ref()
+            .or(self.node.config.get().addon_images.get(kind))
+        {
+            return Ok(Some(image.clone()));
+        }
+        let installed = if offers.is_empty() || offers.iter().any(|offer| offer.processes) {
+            let variables = option_variables(options).into_iter();
+            variables
+                .fold(hook.command("check"), |hook, (name, value)| hook.env(name, value))
+                .run()
+                .await
+        } else {
+            Err("all nodes run only containers, and `apps.addon_images` names no image".to_owned())
+        };
+        match (installed, default_image(kind, options.version.as_deref())) {
+            (Ok(()), _) => Ok(None),
+            (Err(_), Some(image)) if has_containers => Ok(Some(image)),
+            (Err(why), _) => Err(format!(
+                "Onward cannot run this `{kind}` server: {}",
+                why.lines().last().unwrap_or_default().trim()
+            )),
+        }
+    }
+
+    pub(super) async fn deploy(&self, service: &Service) -> Result<Vec<Command>, String> {
+        let hook = self.hook()?;
+        let image = match self.image(&hook).await {
+            // The client programs may be installed without the server's.
+            Err(_) if service.is_external() && self.options().image.is_none() => None,
+            image => image?,
+        };
+        let mut spec = declaration(&self.task.id.kind, service, image);
+        if self.is_upgraded() && !self.row.is_preview && hook.supports("verify") {
+            schedule_backups(&mut spec.backup);
+        }
+        let stored = self.pass.read(|view| apps::get(view, &service.app));
+        let expect = stored.as_ref().map_or(Revision(0), |row| row.modified);
+        // A user may have moved the app to a node that has the programs.
+        spec.placement = stored.map(|row| row.spec.placement).unwrap_or_default();
+        self.deploy_with_hook(service, self.updated(&hook, spec)?, expect)
+            .await
+    }
+
+    /// A declaration with this node's hook and the add-on's options.
+    fn updated(&self, hook: &AddonHook, mut spec: apps::Spec) -> Result<apps::Spec, String> {
+        let archive = hook
+            .archive()
+            .map_err(|error| format!("cannot package the hook: {error}"))?;
+        spec.source = source(Digest(Sha256::digest(archive).into()));
+        if self.is_upgraded() && hook.supports("verify") {
+            allow_physical_backups(&mut spec);
+        }
+        apply_options(&mut spec, self.options());
+        Ok(spec)
+    }
+
+    /// The commands that deploy the service app again, if it has another hook or other options.
+    async fn redeploy(&self, service: &Service, hook: &AddonHook) -> Result<Option<Vec<Command>>, String> {
+        let stored = self.pass.read(|view| apps::get(view, &service.app));
+        let running = self.pass.read(|view| running_spec(view, &service.app));
+        let Some((row, running)) = stored.filter(|row| row.running).zip(running) else {
+            return Ok(None);
+        };
+        let mut wanted = row.spec.clone();
+        if self.configuration.error.is_some() {
+            // The image may be the one that was refused.
+            wanted
+                .container
+                .base_image
+                .clone_from(&running.container.base_image);
+        }
+        let wanted = self.updated(hook, wanted)?;
+        let mut configured = running.clone();
+        apply_options(&mut configured, self.options());
+        if configured == running {
+            if wanted == row.spec {
+                return Ok(None);
+            }
+        } else if let Some(reason) = self
+            .pass
+            .read(|view| failed_deploy(view, &service.app, self.task.requested))
+        {
+            return Err(format!("the server does not start with these options: {reason}"));
+        } else if wanted.is_contained() != running.is_contained() {
+            return Err("an add-on that runs without a container cannot change to an image".to_owned());
+        } else if !service.is_external() && wanted.container.base_image == running.container.base_image {
+            // Most mistakes are found without a restart.
+            let variables = option_variables(self.options()).map(|(name, value)| format!("{name}={value}"));
+            let mut words = vec!["env"];
+            words.extend(variables.iter().map(String::as_str).chain(["./hook", "check"]));
+            self.run_in_instance(service, &words, None).await?;
+        }
+        self.deploy_with_hook(service, wanted, row.modified)
+            .await
+            .map(Some)
+    }
+
+    async fn deploy_with_hook(
+        &self,
+        service: &Service,
+        mut spec: apps::Spec,
+        expect: Revision,
+    ) -> Result<Vec<Command>, String> {
+        let hook = self.hook()?;
+        let packaged = hook.archive().and_then(|bytes| {
+            let mut file = tempfile::NamedTempFile::new()?;
+            file.write_all(&bytes).map(|()| file)
+        });
+        let archive = packaged.map_err(|error| format!("cannot package the hook: {error}"))?;
+        let added = self.node.files.add(archive.path()).await;
+        let (digest, size) = added.map_err(|error| format!("cannot store the hook: {error}"))?;
+        let name = service.app.clone();
+        spec.source = source(digest);
+        Ok(vec![
+            Command::Files(files::Command::Hold {
+                holder: apps::archive_holder(&name, digest),
+                digest,
+                size,
+                quota: None,
+            }),
+            Command::Apps(apps::Command::Set {
+                name: name.clone(),
+                spec: Box::new(spec),
+                expect: Some(expect),
+            }),
+            Command::Instances(instances::Command::Deploy {
+                app: name,
+                reference: None,
+            }),
+        ])
+    }
+
+    pub(super) async fn ensure(
+        &self,
+        service: &Service,
+        instance: Option<Revision>,
+    ) -> Result<Vec<Command>, String> {
+        // The service app has its own copy of a hook that this server lacks.
+        let hook = self.hook().ok();
+        if let Some(hook) = &hook {
+            self.check_options(hook, service.is_external())?;
+            if let Some(commands) = self.redeploy(service, hook).await? {
+                return Ok(commands);
+            }
+        }
+        let stored = self.credentials(service)?;
+        let output = if service.is_external() {
+            self.run_external("ensure", service, &stored).await?
+        } else {
+            let ran = self.run_in_instance(service, &["./hook", "ensure"], None).await;
+            ran.map_err(|how| format!("the hook's `ensure` failed: {how}"))?
+        };
+        let credentials = Credentials {
+            password: stored.password.clone(),
+            variables: parse_variables(&output)?,
+        };
+        let is_changed = credentials != stored;
+        let mut commands = if is_changed {
+            self.store_secret(service, &credentials)?
+        } else {
+            Vec::new()
+        };
+        if self.is_upgraded()
+            && self.row.state == State::Creating
+            && hook.is_some_and(|hook| hook.supports("probe"))
+        {
+            if instance.is_none() {
+                commands.extend(self.deploy(service).await?);
+                return Ok(commands);
+            }
+            self.probe(service, &credentials).await?;
+        }
+        if service.is_external() && is_changed && instance.is_some() {
+            // The client reads its variables when it starts.
+            commands.push(Command::Instances(instances::Command::Deploy {
+                app: service.app.clone(),
+                reference: None,
+            }));
+            return Ok(commands);
+        }
+        commands.push(self.report(Report::Ensured {
+            instance: instance.unwrap_or_default(),
+            variables: credentials.variables.keys().cloned().collect(),
+        }));
+        Ok(commands)
+    }
+
+    /// Connects with the app's variables. Only a new database is small enough for a trial backup too.
+    async fn probe(&self, service: &Service, credentials: &Credentials) -> Result<(), String> {
+        let input = tempfile::tempfile_in(&self.node.scratch).and_then(|mut file| {
+            for (name, value) in &credentials.variables {
+                writeln!(file, "{name}={value}")?;
+            }
+            file.rewind().map(|()| file)
+        });
+        let input = input.map_err(|error| format!("cannot create a temporary file: {error}"))?;
+        let extent = if self.row.has_been_ready() {
+            "connection"
+        } else {
+            "backup"
+        };
+        let ran = self
+            .run_in_instance(service, &["./hook", "probe", extent], Some(input))
+            .await;
+        ran.map(drop)
+            .map_err(|how| format!("the database is not usable: {how}"))
+    }
+
+    async fn run_in_instance(
+        &self,
+        service: &Service,
+        words: &[&str],
+        input: Option<std::fs::File>,
+    ) -> Result<String, String> {
+        let ran =
+            tokio::time::timeout(TIMEOUT, self.node.run_hook(self.pass, &service.app, words, input)).await;
+        let exit = ran.map_err(|_| format!("it timed out after {} s", TIMEOUT.as_secs()))??;
+        if exit.status != 0 {
+            return Err(exit
+                .describe()
+                .replace(&self.credentials(service)?.password, REDACTED));
+        }
+        Ok(String::from_utf8_lossy(&exit.output).into_owned())
+    }
+}
+
+fn running_spec(view: &dyn View, app: &apps::Name) -> Result<Option<apps::Spec>, Fault> {
+    let Some(number) = instances::serving(view, app)?.and_then(|serving| serving.release) else {
+        return Ok(None);
+    };
+    Ok(releases::get(view, app, number)?.map(|release| release.spec))
+}
+
+/// Why the last deploy failed, if it began after a revision.
+fn failed_deploy(view: &dyn View, app: &apps::Name, after: Revision) -> Result<Option<String>, Fault> {
+    let rollouts = instances::rollouts(view, app, None, RECENT_ROLLOUTS)?.items;
+    let last = rollouts
+        .into_iter()
+        .map(|(_, it)| it)
+        .find(|it| !it.kind.runs_again());
+    let failed = last.filter(|it| it.created > after && it.step == instances::Step::Failed);
+    Ok(failed.map(|it| it.reason.unwrap_or_default()))
+}

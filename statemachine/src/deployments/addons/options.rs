@@ -1,0 +1,103 @@
+//! The options of an add-on. A change stays a request until the hook has accepted it, so a mistake leaves nothing behind.
+
+use super::{Addon, Id};
+use crate::core::{Fault, Table, View};
+use crate::deployments::apps::Name;
+use crate::keys;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
+
+pub const OPTIONS_FEATURE_LEVEL: u32 = 12;
+const ITEMS_MAX: usize = 32;
+const TEXT_BYTES_MAX: usize = 255;
+const MEMORY_MIB: std::ops::RangeInclusive<u32> = 256..=4 << 20;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Options {
+    pub version: Option<String>,
+    pub image: Option<String>,
+    pub locale: Option<String>,
+    /// Each is `NAME` or `NAME:SCHEMA`.
+    pub extensions: BTreeSet<String>,
+    pub memory_mib: Option<u32>,
+    pub settings: BTreeMap<String, String>,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Configuration {
+    pub applied: Options,
+    pub requested: Option<Options>,
+    /// Why the last request was dropped.
+    pub error: Option<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub enum OptionError {
+    #[error("invalid {option}: expected 1 to {TEXT_BYTES_MAX} letters, digits or any of `{allowed}`")]
+    Text { option: String, allowed: String },
+    #[error("too many extensions or settings (maximum {ITEMS_MAX} of each)")]
+    TooMany,
+    #[error("invalid memory: {0} MiB (minimum 256 MiB, maximum 4 TiB)")]
+    Memory(u32),
+    #[error(
+        "the version and the locale are fixed once the database exists; add a database to another app, and fill it with `onward addon copy`"
+    )]
+    Fixed,
+}
+
+impl Configuration {
+    pub fn wanted(&self) -> &Options {
+        self.requested.as_ref().unwrap_or(&self.applied)
+    }
+}
+
+impl Options {
+    /// Hooks put these values into commands and SQL, so none may contain a space or a quote.
+    pub(super) fn check(&self, existing: Option<&Addon>, applied: &Options) -> Result<(), OptionError> {
+        if self.extensions.len().max(self.settings.len()) > ITEMS_MAX {
+            return Err(OptionError::TooMany);
+        }
+        check_texts("version", ".", &self.version)?;
+        check_texts("image", "._-:/@", &self.image)?;
+        check_texts("locale", "._-", &self.locale)?;
+        check_texts("extension", "_-:", &self.extensions)?;
+        check_texts("setting name", "._-", self.settings.keys())?;
+        check_texts("setting value", "._-:/,+", self.settings.values())?;
+        if let Some(mib) = self.memory_mib.filter(|mib| !MEMORY_MIB.contains(mib)) {
+            return Err(OptionError::Memory(mib));
+        }
+        if existing.is_some_and(Addon::has_been_ready)
+            && (self.version != applied.version || self.locale != applied.locale)
+        {
+            return Err(OptionError::Fixed);
+        }
+        Ok(())
+    }
+}
+
+fn check_texts<'a>(
+    option: &str,
+    allowed: &str,
+    texts: impl IntoIterator<Item = &'a String>,
+) -> Result<(), OptionError> {
+    let is_valid = |text: &String| {
+        (1..=TEXT_BYTES_MAX).contains(&text.len())
+            && text
+                .chars()
+                .all(|c| c.is_ascii_alphanumeric() || allowed.contains(c))
+    };
+    if texts.into_iter().all(is_valid) {
+        return Ok(());
+    }
+    Err(OptionError::Text {
+        option: option.to_owned(),
+        allowed: allowed.to_owned(),
+    })
+}
+
+pub(super) const CONFIGURATIONS: Table<(Name, String), Configuration> =
+    Table::new(keys::ADDON_OPTIONS, "addon options");
+
+pub fn configuration(view: &dyn View, id: &Id) -> Result<Configuration, Fault> {
+    Ok(CONFIGURATIONS.get(view, &id.key())?.unwrap_or_default())
+}
