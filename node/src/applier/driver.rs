@@ -3,11 +3,24 @@
 use super::{Applier, Next, Pass, Reach, Scope};
 use crate::{NodeContext, Role};
 use onward_statemachine::recovery;
+use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
 /// How much later than planned a pass may begin before the node counts as having been paused.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// Regular passes begin at multiples of this, so that an idle server wakes once for all appliers instead of once for each.
+const TICK: Duration = Duration::from_millis(250);
+
+/// The last tick within `interval` from now.
+fn next_tick(interval: Duration) -> Instant {
+    static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
+    let first = *FIRST;
+    let latest = Instant::now() + interval;
+    let excess = (latest - first).as_nanos() % TICK.min(interval).as_nanos();
+    latest - Duration::from_nanos(excess as u64)
+}
 
 /// Adds an applier to the tasks of the node; it runs for as long as the future is polled.
 pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Output = ()> + Send {
@@ -35,7 +48,10 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
                 }),
             };
             pass.set_state(&next.state);
-            let due = Instant::now() + next.after.unwrap_or(A::INTERVAL);
+            let due = match next.after {
+                Some(delay) if delay != A::INTERVAL => Instant::now() + delay,
+                _ => next_tick(A::INTERVAL),
+            };
             leadership.due = Some(due);
             let changed = async {
                 let delay = next.after_change?;
