@@ -17,7 +17,9 @@ fn a_backup_is_automatic_verified_and_keeps_what_a_dump_loses() {
         "shop",
         "CREATE TABLE orders (id int CHECK (current_setting('check_function_bodies')::bool)); INSERT INTO orders VALUES (7); \
          ALTER TABLE orders ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; \
-         ALTER ROLE CURRENT_USER SET timezone = 'Asia/Tokyo'; CREATE UNLOGGED TABLE sessions AS SELECT 3 AS n",
+         ALTER ROLE CURRENT_USER SET timezone = 'Asia/Tokyo'; CREATE UNLOGGED TABLE sessions AS SELECT 3 AS n; \
+         ALTER TABLE sessions ADD CHECK (n < 0) NOT VALID, ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY; \
+         CREATE POLICY own ON sessions USING (true)",
     );
     back_up(&cluster, "shop");
     let verified = told(&cluster, "addon verify shop postgres");
@@ -33,9 +35,9 @@ fn a_backup_is_automatic_verified_and_keeps_what_a_dump_loses() {
         sql(
             &cluster,
             "shop",
-            "SELECT id, n, current_setting('timezone'), current_setting('session_replication_role') FROM orders, sessions"
+            "SELECT id, n, current_setting('timezone'), row_security_active('sessions') FROM orders, sessions"
         ),
-        "7|3|Asia/Tokyo|origin"
+        "7|3|Asia/Tokyo|t"
     );
 
     let dump = "CREATE DATABASE old WITH TEMPLATE = template0 LOCALE = 'en_US.UTF-8';\n\

@@ -288,6 +288,11 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
         .iter()
         .find(|it| backup.is_none_or(|number| it.backup == number));
     if let Some(it) = chosen {
+        if let Some(result) = it.verification.as_ref().filter(|it| it.outcome == "failed") {
+            session
+                .output
+                .message(&format!("warning: {}", not_verified(&app, it.backup, result)));
+        }
         let what = format!(
             "replace the data of app {app} with backup {} from {}",
             it.backup,
