@@ -382,7 +382,7 @@ async fn a_change_and_its_release_succeed_or_fail_together() {
 }
 
 #[tokio::test]
-async fn a_repeated_change_is_rolled_out_unless_it_already_is() {
+async fn a_repeated_change_is_rolled_out_once() {
     let site = Site::new();
     site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
         .await;
@@ -391,7 +391,7 @@ async fn a_repeated_change_is_rolled_out_unless_it_already_is() {
         .ok();
     site.deploy_web().await;
     let spec = spec_with(&json!({"env": {"A": "9"}}));
-    for (deploy, rollout) in [(false, None), (true, Some(2)), (true, None)] {
+    for (deploy, rollout) in [(false, None), (true, Some(2)), (true, Some(2))] {
         let done = site
             .json("PUT", &format!("/v1/apps/web?deploy={deploy}"), &spec)
             .await

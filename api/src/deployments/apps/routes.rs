@@ -145,7 +145,8 @@ async fn set(
             .answer();
     };
     let read = app.read(Fresh::default(), |view| {
-        let serves = instances::serving(view, &name)?.is_some_and(|serving| serving.release.is_some());
+        let serving = instances::serving(view, &name)?.unwrap_or_default();
+        let serves = serving.release.is_some();
         let stored = apps::get(view, &name)?;
         let modified = stored.as_ref().map(|row| row.modified);
         let in_json = |spec: &apps::Spec| -> Spec { spec.clone().convert() };
@@ -156,9 +157,20 @@ async fn set(
         } else {
             instances::effect_of(view, &name, &spec)?
         };
-        Ok((effect, modified.filter(|_| serves)))
+        // Nor while its rollout is still in progress.
+        let mut ongoing = None;
+        if let Some(number) = serving.rollout
+            && deploy
+            && serves
+            && is_repeated
+            && effect == Effect::Live
+        {
+            let rollout = instances::rollout(view, &name, number)?;
+            ongoing = rollout.filter(|it| !it.kind.runs_again()).map(|_| number.0);
+        }
+        Ok((effect, modified.filter(|_| serves), ongoing))
     });
-    let (effect, serving) = read.await?.value;
+    let (effect, serving, ongoing) = read.await?.value;
     let is_released = deploy && effect == Effect::Release && serving.is_some();
     if is_released {
         // Another change meanwhile could require a build.
@@ -183,6 +195,7 @@ async fn set(
         }),
         _ => None,
     };
+    let rollout = rollout.or(ongoing);
     let requires = match effect {
         Effect::Live if rollout.is_none() => "nothing",
         Effect::Live | Effect::Release => "release",

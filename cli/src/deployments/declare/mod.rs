@@ -135,12 +135,8 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         };
         return follow(session, &app, queued, &wait).await;
     }
-    let needs_deploy = match done.value.requires.as_deref() {
-        Some(requires) => requires != "nothing",
-        // Servers of 0.2 do not tell.
-        None => session.client.app_get(&app).await?.value.needs_deploy,
-    };
-    if has_served && !no_deploy && needs_deploy {
+    // This includes earlier changes that are still not live.
+    if has_served && !no_deploy && session.client.app_get(&app).await?.value.needs_deploy {
         declared += &format!("; run `onward deploy {app}` to roll it out");
     }
     session.output.done(&done, |_| declared)
