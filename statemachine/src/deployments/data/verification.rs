@@ -80,7 +80,7 @@ impl Directories {
             VerifyOutcome::Failed if self.last_verified().is_some_and(|(newer, _)| newer > backup) => {}
             VerifyOutcome::Failed => self.unrestorable = self.unrestorable.max(Some(backup)),
             VerifyOutcome::Verified => {
-                self.unrestorable = self.unrestorable.filter(|failed| *failed > backup)
+                self.unrestorable = self.unrestorable.filter(|failed| *failed > backup);
             }
         }
         self.verifications.insert(backup, result.clone());
