@@ -223,8 +223,7 @@ async fn restore(
         Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed"))
     })?;
     let mut dump = LoadDump::default();
-    dump.path = path;
-    dump.no_backup = options.no_backup;
+    (dump.path, dump.no_backup) = (path, options.no_backup);
     let requested = match session.client.app_data_load(&service, &dump).await {
         Err(error) if is_too_old(&error) => {
             return load_directly(session, &service, dump).await.map(|()| bytes);
