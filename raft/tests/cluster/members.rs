@@ -54,9 +54,9 @@ async fn a_wiped_follower_joins_again_by_snapshot_under_a_new_id() {
     })
     .await;
     assert_eq!(count(&joined, "onward_raft_snapshots_installed_total"), Some(1));
-    // The last one was old, so there was a new one for it.
+    // A snapshot that lacks more than a tenth of the policy's entries is renewed for a joining node.
     let snapshot = joined.cluster().status().snapshot;
-    assert!(snapshot >= written, "{snapshot} is before {written}");
+    assert!(snapshot.0 + 5 >= written.0, "{snapshot} is long before {written}");
     assert_eq!(read(&joined, "while-away").await.as_deref(), Some("x"));
     assert_eq!(read(&joined, "key-0").await.map(|value| value.len()), Some(2000));
     read(&nodes[0], "key-0").await;
