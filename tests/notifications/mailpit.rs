@@ -53,7 +53,7 @@ fn mail_is_grouped_silenced_and_retried() {
             let messages = get("messages").unwrap()["messages"].as_array().unwrap().clone();
             found = messages
                 .into_iter()
-                .find(|it| it["Subject"].as_str().unwrap().ends_with(subject));
+                .find(|it| it["Subject"].as_str().unwrap().contains(subject));
             found.is_some()
         });
         get(&format!("message/{}", found.unwrap()["ID"].as_str().unwrap())).unwrap()

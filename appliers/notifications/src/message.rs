@@ -74,23 +74,6 @@ pub(crate) fn label(Notification { change, alarm, .. }: &Notification) -> &'stat
     }
 }
 
-/// One line of an alarm, without its advice.
-fn problem(line: &str) -> &str {
-    let end = [";", ": see `", " (see `", ": run `"]
-        .iter()
-        .filter_map(|advice| line.find(advice))
-        .min();
-    &line[..end.unwrap_or(line.len())]
-}
-
-/// The alarm's text for people. Once it is resolved, its advice no longer applies.
-pub(crate) fn description(Notification { change, alarm, .. }: &Notification) -> String {
-    if *change != Change::Ended {
-        return alarm.text.clone();
-    }
-    Vec::from_iter(alarm.text.lines().map(problem)).join("\n")
-}
-
 pub(crate) fn timing(Notification { change, alarm, at }: &Notification) -> String {
     match change {
         Change::Started => format!("since {}", rfc3339(alarm.since)),
@@ -151,7 +134,7 @@ impl Message {
         let summary = match &self.notifications[..] {
             [(_, only)] => {
                 let first_line = only.alarm.text.lines().next().unwrap_or_default();
-                format!("{}: {}", label(only), problem(first_line))
+                format!("{}: {first_line}", label(only))
             }
             all => {
                 let counted = ["Critical", "Warning", "Failed deploy", "Resolved"]
@@ -231,16 +214,8 @@ pub(crate) mod tests {
         );
         assert_eq!(
             Message::direct(vec![one]).subject(&origin()),
-            "[north] Critical: app a is down"
+            "[north] Critical: app a is down: see onward logs"
         );
-    }
-
-    #[test]
-    fn a_resolved_alarm_has_no_advice() {
-        let mut one = started("app `a` is down: see `onward logs a`", Severity::Critical);
-        assert_eq!(description(&one), one.alarm.text);
-        one.change = Change::Ended;
-        assert_eq!(description(&one), "app `a` is down");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Plain-text mail over SMTP.
 
 use super::http;
-use crate::message::{Message, Origin, description, label, timing};
+use crate::message::{Message, Origin, label, timing};
 use lettre::message::Mailbox;
 use lettre::message::header::{ContentType, HeaderName, HeaderValue};
 use lettre::transport::smtp::authentication::Credentials;
@@ -66,7 +66,7 @@ fn body(message: &Message, origin: &Origin) -> String {
     let (listed, omissions) = message.listed(origin);
     let paragraphs = listed.into_iter().map(|it| {
         let link = origin.link(it.alarm.object.as_deref());
-        format!("{}: {}\n({})\n{link}\n", label(it), description(it), timing(it))
+        format!("{}: {}\n({})\n{link}\n", label(it), it.alarm.text, timing(it))
     });
     Vec::from_iter(paragraphs.chain(omissions)).join("\n")
 }

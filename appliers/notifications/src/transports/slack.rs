@@ -1,7 +1,7 @@
 //! Slack's incoming webhooks, which Mattermost, Rocket.Chat and Discord accept too.
 
 use super::http;
-use crate::message::{Message, Origin, description, label, timing};
+use crate::message::{Message, Origin, label, timing};
 use serde_json::json;
 
 /// Users' text must not become a link or mention everybody.
@@ -33,7 +33,7 @@ fn text(message: &Message, origin: &Origin) -> String {
         let (label, timing) = (label(notification), timing(notification));
         lines.push(format!(
             "{prefix} *{label}:* {} (<{}|{timing}>)",
-            escaped(&description(notification)),
+            escaped(&notification.alarm.text),
             escaped(&link)
         ));
     }
