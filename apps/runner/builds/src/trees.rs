@@ -357,7 +357,7 @@ impl Builds {
         };
         let mut copied = tokio::spawn(keep_output(reader, log.clone()));
         let status = tokio::time::timeout(BUILD_TIME, child.wait()).await;
-        drop(processes);
+        let _ = tokio::task::spawn_blocking(move || drop(processes)).await;
         // A process without the mark in its environment lives on, and may hold the pipe open.
         if tokio::time::timeout(LAST_OUTPUT, &mut copied).await.is_err() {
             copied.abort();

@@ -279,7 +279,10 @@ impl Runs {
             }
             match &self {
                 _ if watched => {}
-                Runs::Beside { mark, .. } => end_marked(mark),
+                Runs::Beside { mark, .. } => {
+                    let mark = mark.clone();
+                    let _ = tokio::task::spawn_blocking(move || end_marked(&mark)).await;
+                }
                 // It ends with its container.
                 Runs::Alone(_) => break,
             }

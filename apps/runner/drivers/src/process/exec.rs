@@ -357,19 +357,19 @@ async fn watch(
         () = unwanted => {
             // A shell at a terminal heeds only the first, and what a daemon starts often only the second.
             for hint in [Signal::SIGHUP, Signal::SIGTERM] {
-                signal(&marked(&mark), hint);
+                signal(&marked(&mark).await, hint);
             }
             match tokio::time::timeout(HANG_UP, child.wait()).await {
                 Ok(status) => status,
                 Err(_) => {
-                    signal(&marked(&mark), Signal::SIGKILL);
+                    signal(&marked(&mark).await, Signal::SIGKILL);
                     child.start_kill().and(child.wait().await)
                 }
             }
         }
     };
     let is_drained = tokio::time::timeout(LAST_OUTPUT, &mut reads).await.is_ok();
-    signal(&marked(&mark), Signal::SIGKILL);
+    signal(&marked(&mark).await, Signal::SIGKILL);
     if !is_drained {
         let _ = tokio::time::timeout(DRAIN, reads).await;
     }
@@ -386,8 +386,11 @@ fn exit_code(status: std::process::ExitStatus) -> i32 {
     status.code().or_else(signal).unwrap_or(-1)
 }
 
-fn marked(mark: &str) -> Vec<processes::MarkedProcess> {
-    processes::marked(&format!("{MARK}={mark}"))
+async fn marked(mark: &str) -> Vec<processes::MarkedProcess> {
+    let prefix = format!("{MARK}={mark}");
+    tokio::task::spawn_blocking(move || processes::marked(&prefix))
+        .await
+        .unwrap_or_default()
 }
 
 /// Resolves when the instance has ended that a command runs beside.
