@@ -30,6 +30,7 @@ mod failover;
 mod files;
 mod fleet;
 mod formats;
+mod growth;
 mod history;
 mod https;
 mod jobs;

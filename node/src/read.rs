@@ -1,7 +1,13 @@
 use crate::BoxFuture;
 pub use onward_statemachine::history::PastError;
-use onward_statemachine::{Fault, Revision, View};
+use onward_statemachine::{CountingView, Fault, Revision, View};
+use std::cell::Cell;
 use std::sync::Arc;
+
+tokio::task_local! {
+    /// The rows that an applier has read in its current pass.
+    pub(crate) static ROWS_READ: Cell<usize>;
+}
 
 /// How fresh a read must be.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +57,14 @@ pub trait Past: Send + Sync + 'static {
 
 impl dyn Past {
     pub fn read<T>(&self, read: impl FnOnce(&dyn View) -> Result<T, Fault>) -> T {
-        once(read, |read| self.with_view(read))
+        once(read, |read| self.with_counted_view(read))
+    }
+
+    fn with_counted_view(&self, read: &mut dyn FnMut(&dyn View) -> Result<(), Fault>) {
+        let counted = ROWS_READ.try_with(|rows| self.with_view(&mut |view| read(&CountingView(view, rows))));
+        if counted.is_err() {
+            self.with_view(read);
+        }
     }
 }
 

@@ -335,14 +335,16 @@ pub const APP_DIRECTORIES: u8 = 0x93;
 pub const ADDON_DEPLOYS: u8 = 0x94;
 /// The size of all secrets, one row.
 pub const SECRET_BYTES: u8 = 0x95;
-/// The ports that apps publish, by (port, app).
-pub const PUBLISHED_PORTS: u8 = 0x96;
+/// The ports, secrets and repositories that apps name, by (use, app).
+pub const APP_USES: u8 = 0x96;
 /// The routes of active replicas, by (host, app, path).
 pub const SERVED_ROUTES: u8 = 0x97;
 /// How many apps and releases refer to a secret or a file, by object.
 pub const APP_REFERENCES: u8 = 0x98;
 /// The options of add-ons, by (app, kind).
 pub const ADDON_OPTIONS: u8 = 0x99;
+/// The app that has each private port, by port.
+pub const PRIVATE_PORT_OWNERS: u8 = 0x9a;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

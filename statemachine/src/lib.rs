@@ -50,8 +50,8 @@ pub mod upgrades;
 pub use crate::areas::{Command, Event, Refusal, Reply};
 pub use crate::compat::wording;
 pub use crate::core::{
-    Actor, Changes, CommandId, DiskEffect, Fault, Generation, MemoryStore, Millis, NameError, NodeId, Order,
-    Page, Revision, Span, Stop, Txn, ValueVisitor, View, Visit, check_label, check_label_key,
+    Actor, Changes, CommandId, CountingView, DiskEffect, Fault, Generation, MemoryStore, Millis, NameError,
+    NodeId, Order, Page, Revision, Span, Stop, Txn, ValueVisitor, View, Visit, check_label, check_label_key,
     check_label_value, check_length, codec, every, mutant,
 };
 pub use crate::log::{

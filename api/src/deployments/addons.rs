@@ -101,7 +101,7 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     let unrestorable = directories
         .unrestorable
         .map(|backup| format!("backup {backup} failed its verification"));
-    let failure = backups.failure.map(|(_, reason)| reason).or(unrestorable);
+    let failure = directories.describe_failure(&backups).or(unrestorable);
     let serving = instances::serving(view, name)?.unwrap_or_default();
     let app = apps::get(view, name)?;
     if let Some(id) = recovery::withheld_addon(view, name)? {

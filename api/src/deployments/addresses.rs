@@ -37,7 +37,7 @@ pub(super) fn read(app: &App, view: &dyn View, name: &Name) -> Result<Addresses,
     let Some(active) = serving.web().next_back() else {
         return Ok(addresses);
     };
-    let ports = instances::private_ports(view)?.remove(name).into_iter();
+    let ports = instances::private_ports_of(view, name)?.into_iter();
     let ports = ports.flat_map(|ports| ports.own.into_iter().chain([ports.port]));
     addresses.private = ports.map(|port| format!("{name}.internal:{port}")).collect();
     let Some(node) = app

@@ -53,11 +53,18 @@ fn verification(result: &data::Verification) -> Verification {
     let outcome = match result.outcome {
         data::VerifyOutcome::Verified => "verified",
         data::VerifyOutcome::Failed => "failed",
-        data::VerifyOutcome::Skipped | data::VerifyOutcome::Interrupted => "skipped",
+        _ => "skipped",
     };
     Verification {
         outcome: outcome.to_owned(),
-        details: result.details.clone(),
+        details: match result.outcome {
+            data::VerifyOutcome::Unsupported => {
+                "the add-on's hook cannot verify backups; if it is from an earlier release, update it with \
+                 `onward addon add`, which restarts a managed server"
+                    .to_owned()
+            }
+            _ => result.details.clone(),
+        },
         at: time(result.at),
     }
 }
@@ -85,12 +92,12 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
         backing_up: row.asked.is_some(),
         restoring: restoring(&row, operation),
         awaits_start: row.restoring.is_none() && matches!(operation, Some(Operation::Trial { .. })),
-        failure: row.failure.map(|(_, reason)| reason),
+        failure: directories.describe_failure(&row),
         last_import: directories.last_import.as_ref().map(|it| Imported {
             revision: it.since.0,
-            loaded: it.outcome == data::LoadOutcome::Loaded,
-            unchanged: it.outcome == data::LoadOutcome::Rejected,
-            details: it.details.clone(),
+            loaded: it.end.outcome == data::LoadOutcome::Loaded,
+            unchanged: it.end.outcome.is_unchanged(),
+            details: it.end.to_string(),
         }),
         verifying: directories.verifying.map(|it| it.backup),
         can_undo,

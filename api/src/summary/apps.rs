@@ -76,7 +76,7 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
         stored: directories.failover_backup(&backups).map(|it| it.at),
         verified: directories.last_verified().map(|(_, it)| it.at),
     };
-    if let Some((_, reason)) = backups.failure {
+    if let Some(reason) = directories.describe_failure(&backups) {
         let reason = first_line(without_output(&reason));
         entry.alarms.push(AppAlarm::BackupFailed {
             app: app.clone(),

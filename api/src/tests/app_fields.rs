@@ -136,12 +136,12 @@ impl Site {
         self
     }
 
-    async fn declared(&self) -> Value {
+    pub(super) async fn declared(&self) -> Value {
         self.get("/v1/apps/web").await.ok()["spec"].take()
     }
 
     /// Deploys `web`, and reports each step as a node would, until the new release serves.
-    async fn deploy_web(&self) {
+    pub(super) async fn deploy_web(&self) {
         self.json("POST", "/v1/apps/web/deploy", &json!({})).await.ok();
         let app = Name("web".into());
         for turn in 0..50 {
@@ -208,7 +208,7 @@ impl Site {
     }
 }
 
-fn spec_with(fields: &Value) -> Value {
+pub(super) fn spec_with(fields: &Value) -> Value {
     let mut spec = json!({"source": {"repository": "/srv/git/app", "ref": "main"}, "run": "./serve"});
     let object = spec.as_object_mut().expect("an object");
     object.extend(fields.as_object().expect("an object").clone());
@@ -304,98 +304,4 @@ async fn a_rollback_respects_the_quota() {
         refused.body
     );
     assert_eq!(site.declared().await["resources"]["memory_mib"], 64);
-}
-
-#[tokio::test]
-async fn an_add_on_is_rolled_out_when_it_is_ready() {
-    let site = site().await.with_secrets().await;
-    site.run_app("web").await;
-    let id = json!({"app": "web", "kind": "postgres"});
-    site.propose(json!({"Addons": {"AddAndDeploy": {"id": id}}}))
-        .await;
-    let requested = site.get("/v1/summary").await.ok()["revision"].take();
-    let assigned = json!({"Assigned": {"app": "web-postgres-1", "database": "web_1", "server_secret": "db"}});
-    let ready = json!({"Ensured": {"instance": 0, "variables": ["DATABASE_URL"]}});
-    for (report, rollouts) in [(assigned, 1), (ready.clone(), 2), (ready, 2)] {
-        site.propose(json!({"Addons": {"Report": {"id": id, "requested": requested, "report": report}}}))
-            .await;
-        let listed = site.get("/v1/apps/web/rollouts").await.ok();
-        assert_eq!(
-            listed["items"].as_array().map(Vec::len),
-            Some(rollouts),
-            "{report}"
-        );
-    }
-}
-
-#[tokio::test]
-async fn ports_and_served_routes_stay_taken_when_their_indexes_are_built() {
-    let site = Site::new();
-    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 11}}}))
-        .await;
-    let ports = json!({"ports": [{"listen": 5000}]});
-    let mut spec = spec_with(&ports);
-    spec["routes"] = json!([{"host": "shop.example", "path": "/"}]);
-    site.json("PUT", "/v1/apps/web", &spec).await.ok();
-    site.deploy_web().await;
-    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
-        .await;
-    let violations = site.node.read(onward_statemachine::check::check);
-    assert!(violations.is_empty(), "{violations:?}");
-    let refused = site.json("PUT", "/v1/apps/other", &spec_with(&ports)).await;
-    assert!(
-        refused.body["detail"].to_string().contains("`web`"),
-        "{}",
-        refused.body
-    );
-}
-
-#[tokio::test]
-async fn a_change_and_its_release_succeed_or_fail_together() {
-    let site = Site::new();
-    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
-        .await;
-    site.json("PUT", "/v1/apps/web", &spec_with(&json!({})))
-        .await
-        .ok();
-    site.deploy_web().await;
-    let before = site.declared().await;
-    let spec = spec_with(&json!({"build": "make all"}));
-    for refused in [
-        json!({"spec": spec, "from": "missing"}),
-        json!({"spec": spec, "expect_revision": 1}),
-    ] {
-        assert!(
-            site.json("POST", "/v1/apps/web/release", &refused)
-                .await
-                .status
-                .is_client_error()
-        );
-        assert_eq!(site.declared().await, before);
-    }
-    let queued = site
-        .json("POST", "/v1/apps/web/release", &json!({"spec": spec}))
-        .await
-        .ok();
-    assert_eq!(queued["rollout"], 2);
-    assert_ne!(site.declared().await, before);
-}
-
-#[tokio::test]
-async fn a_repeated_change_is_rolled_out_once() {
-    let site = Site::new();
-    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
-        .await;
-    site.json("PUT", "/v1/apps/web", &spec_with(&json!({})))
-        .await
-        .ok();
-    site.deploy_web().await;
-    let spec = spec_with(&json!({"env": {"A": "9"}}));
-    for (deploy, rollout) in [(false, None), (true, Some(2)), (true, Some(2))] {
-        let done = site
-            .json("PUT", &format!("/v1/apps/web?deploy={deploy}"), &spec)
-            .await
-            .ok();
-        assert_eq!(done["rollout"].as_u64(), rollout);
-    }
 }

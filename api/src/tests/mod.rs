@@ -2,6 +2,7 @@
 
 mod access;
 mod alarms;
+mod app_changes;
 mod app_fields;
 mod areas;
 mod backups;

@@ -1,8 +1,10 @@
 //! Runs the passes of an applier.
 
 use super::{Applier, Next, Pass, Reach, Scope};
+use crate::read::ROWS_READ;
 use crate::{NodeContext, Role};
 use onward_statemachine::recovery;
+use std::cell::Cell;
 use std::sync::LazyLock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
@@ -26,7 +28,7 @@ fn next_tick(interval: Duration) -> Instant {
 pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Output = ()> + Send {
     let mut pass = Pass::first::<A>(context);
     let mut leadership = Leadership::default();
-    async move {
+    ROWS_READ.scope(Cell::default(), async move {
         loop {
             pass.status = pass.context.cluster.status();
             let term = (pass.status.role == Role::Leader).then_some(pass.status.term);
@@ -47,6 +49,13 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
                     Next::new("waiting to retry")
                 }),
             };
+            let rows = ROWS_READ.with(Cell::take);
+            tracing::trace!(
+                applier = A::NAME,
+                revision = pass.status.applied.0,
+                rows,
+                "pass finished"
+            );
             pass.set_state(&next.state);
             let due = match next.after {
                 Some(delay) if delay != A::INTERVAL => Instant::now() + delay,
@@ -65,7 +74,7 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
                 () = applier.woken() => {}
             }
         }
-    }
+    })
 }
 
 /// Counts how long this node has led. A leader that was paused has heard nobody meanwhile, so it counts anew.

@@ -3,7 +3,6 @@
 //!
 //! Never in a product build: it has no log, no durability and no peers.
 
-mod counting;
 pub mod services;
 pub mod zones;
 
@@ -13,7 +12,7 @@ use crate::{
     Cluster, ClusterStatus, Freshness, Member, Members, Metric, NodeContext, Past, PastError, Proposal,
     ProposeError, Proposer, ReadError, Reader, Reading, Role, Serve, Stamp, Stream, Tasks,
 };
-use counting::CountingView;
+use onward_statemachine::CountingView;
 use onward_statemachine::apply::{ENVELOPE_BYTES_MAX, apply_envelope};
 use onward_statemachine::{
     Actor, Command, CommandId, Envelope, Fault, MemoryStore, Millis, NodeId, Outcome, Revision, Txn, View,

@@ -3,6 +3,7 @@
 pub(crate) mod bytes_field;
 pub mod codec;
 mod command;
+mod counting;
 mod decision;
 mod describe;
 mod ids;
@@ -17,6 +18,7 @@ mod violation;
 
 pub use command::DiskEffect;
 pub(crate) use command::Properties;
+pub use counting::CountingView;
 pub use decision::{Accepted, Context, Decision, NoReply, Stop};
 pub(crate) use describe::{Describe, Tables};
 pub use describe::{Row, text};

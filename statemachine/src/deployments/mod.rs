@@ -88,7 +88,7 @@ macro_rules! number {
 }
 use number;
 
-/// From this level on, published ports and served routes have an index. Below it, a command that needs them reads all apps.
+/// From this level on, ports, routes, secrets and repositories have indexes. Below it, a command that needs them reads all apps.
 pub(crate) const INDEXES_FEATURE_LEVEL: u32 = 12;
 
 fn has_indexes(view: &dyn View) -> Result<bool, Fault> {
@@ -97,7 +97,8 @@ fn has_indexes(view: &dyn View) -> Result<bool, Fault> {
 
 /// Runs once, when the cluster reaches [`INDEXES_FEATURE_LEVEL`].
 pub(crate) fn build_indexes(txn: &mut Txn<'_>) -> Result<(), Fault> {
-    apps::published::build_index(txn)?;
+    apps::indexes::build_index(txn)?;
     references::build_index(txn)?;
+    instances::private::build_index(txn)?;
     instances::served::build_index(txn)
 }

@@ -331,18 +331,6 @@ fn check_seed(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
 
 /// An app whose declaration refers to a secret.
 fn given_to(view: &dyn View, secret: &str) -> Result<Option<String>, Fault> {
-    const PAGE: usize = 100;
-    let mut after = None;
-    loop {
-        let page = apps::list(view, after.as_ref(), PAGE)?;
-        for (name, app) in page.items {
-            if app.spec.all_secrets().any(|(_, name)| name == secret) {
-                return Ok(Some(name.0));
-            }
-        }
-        after = page.next;
-        if after.is_none() {
-            return Ok(None);
-        }
-    }
+    let users = apps::indexes::users(view, apps::indexes::Use::Secret(secret))?;
+    Ok(users.into_iter().next().map(|app| app.0))
 }

@@ -8,6 +8,7 @@
 //! Each script ends with checksums of the bytes of its log entries, journal and rows. Where they change and the text
 //! above does not, a stored encoding changed, and old data directories no longer read.
 
+mod growth;
 mod notation;
 mod run;
 mod variants;

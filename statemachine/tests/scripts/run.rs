@@ -16,9 +16,10 @@ use crate::notation;
 use crate::variants::Names;
 use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::{
-    Actor, CommandId, Envelope, MemoryStore, Millis, Outcome, Revision, Txn, apply, check, codec, dump,
-    journal, keys,
+    Actor, CommandId, CountingView, Envelope, MemoryStore, Millis, Outcome, Revision, Txn, apply, check,
+    codec, dump, journal, keys,
 };
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use uuid::Uuid;
@@ -28,6 +29,8 @@ const SHOWN_MAX: usize = 8;
 /// A longer line is cut.
 const LINE_CHARS_MAX: usize = 300;
 
+pub type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
+
 /// The result of a script.
 pub struct Run {
     /// The script with the answers of this run.
@@ -35,11 +38,15 @@ pub struct Run {
     /// The rules that were broken on the way.
     pub violations: Vec<String>,
     pub names: Names,
+    /// Each command's name, and the number of rows that it has read.
+    pub rows_read: Vec<(String, usize)>,
 }
 
 /// The state machine and its simulated client.
 struct Stage {
     store: MemoryStore,
+    /// Whether it only counts rows, without showing or checking them.
+    is_counting: bool,
     revision: Revision,
     now: Millis,
     actor: Actor,
@@ -53,8 +60,36 @@ struct Stage {
 impl Run {
     /// Runs `script`.
     pub fn of(script: &str) -> Result<Run, String> {
+        let mut stage = Stage::on(MemoryStore::default());
+        for (number, line) in notation::lines(script) {
+            let _ = writeln!(stage.run.text, "{line}");
+            stage
+                .line(&line)
+                .map_err(|error| format!("line {number}: {error}"))?;
+        }
+        stage.finish();
+        Ok(stage.run)
+    }
+
+    /// Runs `script` on existing rows, and returns the rows afterwards too.
+    pub fn counting(store: MemoryStore, script: &str) -> Result<(Run, Rows), String> {
         let mut stage = Stage {
-            store: MemoryStore::default(),
+            is_counting: true,
+            ..Stage::on(store)
+        };
+        for (_, line) in notation::lines(script) {
+            stage.line(&line)?;
+        }
+        let rows = stage.rows();
+        Ok((stage.run, rows))
+    }
+}
+
+impl Stage {
+    fn on(store: MemoryStore) -> Self {
+        Stage {
+            store,
+            is_counting: false,
             revision: Revision(0),
             now: Millis(1_000_000),
             actor: Actor::new("cli:tester"),
@@ -66,20 +101,11 @@ impl Run {
                 text: String::new(),
                 violations: Vec::new(),
                 names: Names::default(),
+                rows_read: Vec::new(),
             },
-        };
-        for (number, line) in notation::lines(script) {
-            let _ = writeln!(stage.run.text, "{line}");
-            stage
-                .line(&line)
-                .map_err(|error| format!("line {number}: {error}"))?;
         }
-        stage.finish();
-        Ok(stage.run)
     }
-}
 
-impl Stage {
     fn line(&mut self, line: &str) -> Result<(), String> {
         if line.starts_with('>') {
             let command = notation::command(line)?;
@@ -124,11 +150,22 @@ impl Stage {
         self.revision.0 += 1;
         let payload = codec::encode(&envelope);
         self.log.update(&payload);
+        let mut names = Names::default();
+        names.command(&envelope.command);
         self.last = Some(envelope);
-        let before = self.rows();
-        let mut txn = Txn::new(&self.store);
+        let count = Cell::default();
+        let view = CountingView(&self.store, &count);
+        let mut txn = Txn::new(&view);
         let outcome = apply::apply(&mut txn, self.revision, &payload).map_err(|fault| fault.to_string())?;
         let changes = txn.into_changes();
+        if self.is_counting {
+            self.store.write(changes);
+            self.run
+                .rows_read
+                .push((Vec::from_iter(names.commands).join(" "), count.get()));
+            return Ok(());
+        }
+        let before = self.rows();
         self.store.write(changes);
         self.show_outcome(&outcome);
         let record = journal::at(&self.store, self.revision).map_err(|fault| fault.to_string())?;
@@ -175,7 +212,7 @@ impl Stage {
         let _ = writeln!(self.run.text, "  {shown}");
     }
 
-    fn rows(&self) -> BTreeMap<Vec<u8>, Vec<u8>> {
+    fn rows(&self) -> Rows {
         rows(&self.store)
     }
 
@@ -221,10 +258,7 @@ impl Stage {
     }
 }
 
-fn difference(
-    before: &BTreeMap<Vec<u8>, Vec<u8>>,
-    after: &BTreeMap<Vec<u8>, Vec<u8>>,
-) -> Result<Vec<String>, String> {
+fn difference(before: &Rows, after: &Rows) -> Result<Vec<String>, String> {
     let mut lines = Vec::new();
     let mut keys: Vec<&Vec<u8>> = before.keys().chain(after.keys()).collect();
     keys.sort();
@@ -262,7 +296,7 @@ fn duration_ms(text: &str) -> Result<u64, String> {
 }
 
 /// The rows that the event log describes.
-fn logged_rows(store: &MemoryStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
+fn logged_rows(store: &MemoryStore) -> Rows {
     let logged = Logged::of(store).expect("the store is sound");
     rows(store)
         .into_iter()
@@ -272,7 +306,7 @@ fn logged_rows(store: &MemoryStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
 
 /// The rows that commands and events write, without the clock, the journal with its measure, and the replies kept for
 /// duplicates.
-fn rows(store: &MemoryStore) -> BTreeMap<Vec<u8>, Vec<u8>> {
+fn rows(store: &MemoryStore) -> Rows {
     let machinery = |key: &[u8]| {
         matches!(
             key,

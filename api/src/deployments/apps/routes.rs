@@ -68,6 +68,8 @@ query! {
     SetApp {
         /// `true`: roll out a change that requires only a release, in the same revision. `false`: only report what it requires.
         deploy: Option<bool>,
+        /// The top-level fields that the user has set, separated by commas. If none of them requires a rollout, earlier changes that are still pending stay so. Default: all fields.
+        fields: Option<String>,
     }
 }
 
@@ -129,15 +131,26 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<ReadApp>) 
     found.or_else(|| missing(&name))?.answer()
 }
 
+/// A declaration without these fields, unless it cannot do without them.
+fn without(spec: &Spec, fields: &str) -> Option<apps::Spec> {
+    let mut json = serde_json::to_value(spec).ok()?;
+    for field in fields.split(',') {
+        json.as_object_mut()?.remove(field);
+    }
+    serde_json::from_value::<Spec>(json).ok()?.try_convert().ok()
+}
+
 async fn set(
     app: App,
     Path(name): Path<String>,
     Conditional { call, mut expect }: Conditional,
-    OptionalParams(SetApp { deploy }): OptionalParams<SetApp>,
+    OptionalParams(SetApp { deploy, fields }): OptionalParams<SetApp>,
     Json(spec): Json<Spec>,
 ) -> Answer {
     let name = Name(name);
+    let others = fields.and_then(|fields| without(&spec, &fields));
     let spec: Box<apps::Spec> = Box::new(spec.try_convert()?);
+    let is_live = others.is_some_and(|others| others.runs_as(&spec));
     let Some(deploy) = deploy else {
         return app
             .propose(call, AnyCommand::Apps(apps::Command::Set { name, spec, expect }))
@@ -149,26 +162,22 @@ async fn set(
         let serves = serving.release.is_some();
         let stored = apps::get(view, &name)?;
         let modified = stored.as_ref().map(|row| row.modified);
-        let in_json = |spec: &apps::Spec| -> Spec { spec.clone().convert() };
-        let is_repeated = stored.is_some_and(|row| in_json(&row.spec) == in_json(&spec));
-        // A request that is repeated after a failed rollout must not succeed without one.
-        let effect = if is_repeated {
-            instances::pending_effect(view, &name, &spec)?
-        } else {
-            instances::effect_of(view, &name, &spec)?
-        };
-        // Nor while its rollout is still in progress.
+        let serves_as = modified.filter(|_| serves);
+        if is_live && stored.is_some_and(|row| row.spec.runs_as(&spec)) {
+            return Ok((Effect::Live, serves_as, None));
+        }
+        let effect = instances::effect_of(view, &name, &spec)?;
+        // A repeated request must not succeed before its rollout has.
         let mut ongoing = None;
         if let Some(number) = serving.rollout
             && deploy
             && serves
-            && is_repeated
             && effect == Effect::Live
         {
             let rollout = instances::rollout(view, &name, number)?;
             ongoing = rollout.filter(|it| !it.kind.runs_again()).map(|_| number.0);
         }
-        Ok((effect, modified.filter(|_| serves), ongoing))
+        Ok((effect, serves_as, ongoing))
     });
     let (effect, serving, ongoing) = read.await?.value;
     let is_released = deploy && effect == Effect::Release && serving.is_some();

@@ -101,12 +101,16 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
             Operation::Switch { .. } => ("switching", None),
             Operation::Trial { .. } => ("checking", None),
             Operation::Revert { reason: why, .. } => {
-                reason = Some(why);
+                reason = Some(why.to_string());
                 ("reverting", None)
             }
             Operation::Load(load) if load.step == data::LoadStep::Started => ("loading", load.backup()),
             Operation::Load(load) => ("saving", load.backup()),
         },
+        DirectoryEvent::Failed(failure) => {
+            reason = Some(failure.to_string());
+            ("failed", None)
+        }
         DirectoryEvent::Abandoned => ("abandoned", None),
         DirectoryEvent::Committed { failover: None, .. } => ("committed", None),
         DirectoryEvent::Committed {
@@ -136,10 +140,10 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::Emptied(emptied) => ("directory_emptied", emptied.backup),
         DirectoryEvent::BackupRejected { backup } => ("rejected", Some(backup)),
         DirectoryEvent::Overwritten { backup } => ("overwritten", backup),
-        DirectoryEvent::ImportEnded(imported) => match imported.outcome {
+        DirectoryEvent::ImportEnded(imported) => match imported.end.outcome {
             data::LoadOutcome::Loaded => ("imported", None),
-            data::LoadOutcome::Rejected => ("import_rejected", None),
-            data::LoadOutcome::Failed => ("import_failed", None),
+            outcome if outcome.is_unchanged() => ("import_rejected", None),
+            _ => ("import_failed", None),
         },
         DirectoryEvent::BackupQueued(true) => ("queued", None),
         DirectoryEvent::BackupQueued(false) => ("dequeued", None),

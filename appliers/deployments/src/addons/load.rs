@@ -6,7 +6,6 @@
 use super::operations::{HookExit, Operations, propose};
 use onward_node::applier::Pass;
 use onward_node::{CallError, CommandInput, Input};
-use onward_runner_host::logs::with_tail;
 use onward_runner_host::snapshot;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
@@ -30,29 +29,6 @@ const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 const CHUNK_BYTES: usize = 16 << 10;
 /// How often the result is proposed. If it is lost, the restore counts as interrupted.
 const REPORTS_MAX: usize = 6;
-
-/// The failure of a load whose outcome is unknown.
-pub(crate) fn interrupted(load: &Load) -> String {
-    format!(
-        "the {} was interrupted and is not retried; {}",
-        noun(load),
-        way_back(load)
-    )
-}
-
-fn noun(load: &Load) -> &'static str {
-    match load.source {
-        LoadSource::Backup(_) => "restore",
-        LoadSource::File(_) => "import",
-    }
-}
-
-fn way_back(load: &Load) -> String {
-    let advice = load.saved.map_or("import the dump again".to_owned(), |saved| {
-        format!("restore backup {saved}, which has its previous data")
-    });
-    format!("check the database, and if it is incomplete, {advice}")
-}
 
 /// Sends a file as a command's input. After a read error the input stays open, so that a part never passes for the whole.
 pub(super) async fn send(file: Option<File>, input: &mut dyn CommandInput) -> io::Result<()> {
@@ -95,43 +71,31 @@ impl Operations {
         load: &Load,
     ) -> Result<(LoadOutcome, String), CallError> {
         if load.step == LoadStep::Started {
-            return Ok((LoadOutcome::Failed, interrupted(load)));
+            return Ok((LoadOutcome::Interrupted, String::new()));
         }
         let (words, input) = match &load.source {
             LoadSource::File(path) => (vec!["/bin/sh", "-c", IMPORT, "sh", path], None),
             LoadSource::Backup(number) => match self.dump(pass, app, *number).await {
                 Ok(dump) => (vec!["./hook", "restore"], Some(dump)),
-                Err(why) => return Ok((LoadOutcome::Rejected, format!("{why}; nothing was changed"))),
+                Err(why) => return Ok((LoadOutcome::Unreadable, why)),
             },
         };
         propose(pass, DirectoryCommand::StartLoad { since: load.since }.on(app)).await?;
         let Some(exit) = self.run_to_end(pass, app, &words, input).await else {
-            return Ok((LoadOutcome::Failed, interrupted(load)));
+            return Ok((LoadOutcome::Interrupted, String::new()));
         };
-        let effect = match (exit.status, load.saved) {
+        let outcome = match (exit.status, load.saved) {
             (0, _) => {
                 return Ok((
                     LoadOutcome::Loaded,
                     String::from_utf8_lossy(&exit.errors).into_owned(),
                 ));
             }
-            (REJECTED, _) => {
-                return Ok((
-                    LoadOutcome::Rejected,
-                    with_tail("the add-on rejected the dump", &exit.errors),
-                ));
-            }
-            (INCOMPLETE, Some(saved)) if self.revert(pass, app, saved).await => {
-                format!("the database was returned to its previous data from backup {saved}")
-            }
-            _ => way_back(load),
+            (REJECTED, _) => LoadOutcome::Rejected,
+            (INCOMPLETE, Some(saved)) if self.revert(pass, app, saved).await => LoadOutcome::Reverted,
+            _ => LoadOutcome::Failed,
         };
-        let details = format!(
-            "the {} failed and is not retried; {effect}; the hook reported: {}",
-            noun(load),
-            exit.describe()
-        );
-        Ok((LoadOutcome::Failed, details))
+        Ok((outcome, exit.describe()))
     }
 
     /// `None` if the hook was interrupted.

@@ -13,7 +13,6 @@ mod service;
 mod variables;
 mod verify;
 
-pub(crate) use load::interrupted;
 pub(crate) use operations::Operations;
 pub(crate) use orphans::Orphans;
 pub(crate) use variables::{Sources, readiness};
@@ -71,7 +70,8 @@ impl Applier for Addons {
         pass.read(|view| {
             let current = Some((deployments::changed(view)?, leads));
             if self.seen != current {
-                self.snapshot = Snapshot::read(view, leads.then_some(&mut self.deploying))?;
+                self.snapshot
+                    .refresh(view, leads.then_some(&mut self.deploying))?;
                 self.seen = current;
             }
             Ok(())

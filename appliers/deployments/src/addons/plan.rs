@@ -3,11 +3,11 @@
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::changes::PerApp;
+use onward_statemachine::deployments::changes::{Cursor, PerApp};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
 use onward_statemachine::{Fault, Millis, NodeId, Revision, View, recovery, secrets};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// How long an add-on that nothing requires may fail before it has a server. It has no data, and is probably a typo.
@@ -17,7 +17,8 @@ const DELETION_MS: u64 = 60_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
-    entries: Vec<Entry>,
+    cursor: Cursor,
+    entries: BTreeMap<Id, Entry>,
     /// The add-ons that a rollout requires, and that do not exist or have failed before it began.
     wanted: Vec<Id>,
     /// The agents, for which the leader does what a server does for its own add-ons.
@@ -58,18 +59,35 @@ struct ServiceApp {
 
 impl Snapshot {
     /// `deploying` is `None` except on the leader.
-    pub(super) fn read(view: &dyn View, deploying: Option<&mut Deploying>) -> Result<Self, Fault> {
-        let mut entries = Vec::new();
-        for (id, row) in addons::list(view)? {
-            if !recovery::pauses_removal(view, &id, &row)? {
-                entries.push(Entry::read(view, id, row)?);
+    pub(super) fn refresh(
+        &mut self,
+        view: &dyn View,
+        deploying: Option<&mut Deploying>,
+    ) -> Result<(), Fault> {
+        self.wanted = deploying.map_or(Ok(Vec::new()), |deploying| wanted(view, deploying))?;
+        let Some(changes) = self.cursor.advance(view)? else {
+            return Ok(());
+        };
+        if changes.has_nodes {
+            self.agents = agents::list(view)?.into_keys().collect();
+        }
+        let mut rows = Vec::new();
+        if changes.is_everything() {
+            self.entries.clear();
+            rows = addons::list(view)?;
+        } else {
+            for app in changes.apps.keys().chain(&changes.removed(std::iter::empty())) {
+                let owner = addons::served_by(view, app)?.map(|id| id.app);
+                rows.extend(addons::of_app(view, owner.as_ref().unwrap_or(app))?);
             }
         }
-        Ok(Snapshot {
-            entries,
-            wanted: deploying.map_or(Ok(Vec::new()), |deploying| wanted(view, deploying))?,
-            agents: agents::list(view)?.into_keys().collect(),
-        })
+        for (id, row) in rows {
+            self.entries.remove(&id);
+            if !recovery::pauses_removal(view, &id, &row)? {
+                self.entries.insert(id.clone(), Entry::read(view, id, row)?);
+            }
+        }
+        Ok(())
     }
 }
 
@@ -234,7 +252,7 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
     };
     let mut tasks = Vec::from_iter(snapshot.wanted.iter().map(request));
     let acts_for = |other: NodeId| other == node || leads && snapshot.agents.contains(&other);
-    for entry in &snapshot.entries {
+    for entry in snapshot.entries.values() {
         let of_leader = if leads { leader_action(entry, now) } else { None };
         for action in of_leader.into_iter().chain(local_action(entry, acts_for)) {
             tasks.push(Task {

@@ -36,10 +36,7 @@ impl Operations {
 
     async fn try_backup(&self, pass: &Pass, kind: &str, app: &Name, backup: u64) -> (VerifyOutcome, String) {
         if !AddonHook::find(&self.config.get(), kind).is_ok_and(|hook| hook.supports("verify")) {
-            return (
-                VerifyOutcome::Skipped,
-                "the add-on's hook cannot verify backups".to_owned(),
-            );
+            return (VerifyOutcome::Unsupported, String::new());
         }
         let dump = match self.dump(pass, app, backup).await {
             Ok(dump) => dump,
@@ -54,10 +51,7 @@ impl Operations {
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
         match exit.status {
             0 => (VerifyOutcome::Verified, text(&exit.output)),
-            UNKNOWN => (
-                VerifyOutcome::Skipped,
-                "the add-on runs an earlier hook; update it with `onward addon add`, which restarts a managed server".to_owned(),
-            ),
+            UNKNOWN => (VerifyOutcome::Unsupported, String::new()),
             UNAVAILABLE => (VerifyOutcome::Skipped, text(&exit.errors)),
             _ => (VerifyOutcome::Failed, exit.describe()),
         }

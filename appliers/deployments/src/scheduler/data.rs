@@ -7,7 +7,7 @@ use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     self, Absence, BackupCommand, DirectoryCommand, Load, LoadOutcome, LoadStep, Operation, Purpose,
-    Restoring, VerifyOutcome,
+    Restoring, StartFailure, VerifyOutcome,
 };
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Millis, NodeId, Revision};
@@ -190,11 +190,11 @@ impl Step<'_, '_> {
         let restart = app.rollout.as_ref().map(|(_, rollout)| rollout);
         let failed = restart.filter(|it| it.kind.runs_again() && it.failures > 0);
         let reason = if let Some(rollout) = failed {
-            rollout.reason.clone().unwrap_or_default()
+            StartFailure::Rollout(rollout.reason.clone().unwrap_or_default())
         } else if self.home().is_none() {
-            format!("node {} is unreachable", app.home()?)
+            StartFailure::Unreachable(app.home()?)
         } else if !self.planner.pending.is_empty() {
-            self.planner.pending.join("; ")
+            StartFailure::Rollout(self.planner.pending.join("; "))
         } else {
             let wake = instances::Command::Wake {
                 app: self.name.clone(),
@@ -220,8 +220,8 @@ impl Step<'_, '_> {
             }
             LoadStep::Started if !runs => DirectoryCommand::FinishLoad {
                 since,
-                outcome: LoadOutcome::Failed,
-                details: crate::addons::interrupted(load),
+                outcome: LoadOutcome::Interrupted,
+                details: String::new(),
             },
             _ => return None,
         };
@@ -335,7 +335,7 @@ impl Step<'_, '_> {
             .directories
             .last_import
             .as_ref()
-            .filter(|it| it.outcome == LoadOutcome::Loaded);
+            .filter(|it| it.end.outcome == LoadOutcome::Loaded);
         let covered_at = stored_at.filter(|at| imported.is_none_or(|it| it.at <= *at));
         let retry_at = failed_at.map(|at| at.plus(every_ms.min(RETRY_MS)));
         let due = covered_at.map(|at| at.plus(every_ms)).max(retry_at);

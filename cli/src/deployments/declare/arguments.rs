@@ -11,7 +11,7 @@ pub(super) const CRLF_ADVICE: &str =
     "if it comes from a .env file with Windows line endings, import the file with --env-file";
 
 /// Arguments of `app set`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct Set {
     /// The name of the app
     pub(super) app: String,
@@ -238,7 +238,7 @@ pub struct Set {
 }
 
 /// Arguments of `app scale`.
-#[derive(Debug, Args)]
+#[derive(Debug, Clone, Args)]
 pub struct Scale {
     /// The name of the app
     pub(super) app: String,

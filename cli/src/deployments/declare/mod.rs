@@ -17,6 +17,7 @@ use onward_api_client::wire::Stamped;
 use onward_api_client::wire::latest::apps::{App, Spec};
 use onward_api_client::wire::rollouts::Queued;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 
 pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scale) -> Result {
     let App {
@@ -84,11 +85,21 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     let expect = arguments
         .expect
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));
+    let mut named = named_fields(&arguments);
     let mut spec = changed(base, *arguments)?;
     env_files::apply(session, &app, &mut spec, imported).await;
+    if let Some((named, before)) = named.as_mut().zip(before.as_ref()) {
+        named.extend(differing_fields(before, &fields(&spec)));
+    }
     let done = session
         .client
-        .app_configure(&app, &spec, expect, !no_deploy)
+        .app_configure(
+            &app,
+            &spec,
+            expect,
+            !no_deploy,
+            &Vec::from_iter(named.into_iter().flatten()),
+        )
         .await?;
     let mut declared = format!("app {app} configured at revision {}", done.revision);
     let changes = before
@@ -140,6 +151,32 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         declared += &format!("; run `onward deploy {app}` to roll it out");
     }
     session.output.done(&done, |_| declared)
+}
+
+/// The top-level fields that the flags set, even to their present values. `None` if a file may set any.
+fn named_fields(arguments: &Set) -> Option<BTreeSet<String>> {
+    if arguments.file.is_some() || !arguments.env_file.is_empty() {
+        return None;
+    }
+    let blank = fields(&serde_json::from_value(json!({})).ok()?);
+    // Removing something that is not there fails, so a removal is never a repetition.
+    let edited = changed(blank.clone(), arguments.clone());
+    Some(
+        edited
+            .map(|spec| differing_fields(&blank, &fields(&spec)))
+            .unwrap_or_default(),
+    )
+}
+
+fn differing_fields(before: &Value, after: &Value) -> BTreeSet<String> {
+    let names = [before, after]
+        .into_iter()
+        .filter_map(Value::as_object)
+        .flat_map(|it| it.keys());
+    names
+        .filter(|name| before[name] != after[name])
+        .cloned()
+        .collect()
 }
 
 /// How to deploy an app that has never served.

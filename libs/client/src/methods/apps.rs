@@ -30,15 +30,19 @@ impl Client {
     }
 
     /// As [`Client::app_set`], and tells what the change requires. With `deploy`, a change that requires only a release is rolled
-    /// out in the same revision.
+    /// out in the same revision. `fields` are those that the user has set; empty for all.
     pub async fn app_configure(
         &self,
         app: &str,
         spec: &Spec,
         expect: Option<u64>,
         deploy: bool,
+        fields: &[String],
     ) -> Answer<Configured> {
-        let call = APP_SET.with(&[&app])?.query("deploy", deploy.to_string());
+        let mut call = APP_SET.with(&[&app])?.query("deploy", deploy.to_string());
+        if !fields.is_empty() {
+            call = call.query("fields", fields.join(","));
+        }
         self.call(call.json(spec).if_match(expect)).await
     }
 

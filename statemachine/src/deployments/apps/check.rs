@@ -10,8 +10,8 @@ use std::ops::ControlFlow;
 /// Declarations are valid, and the route index has exactly the declared routes.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("apps", what));
-    if !super::published::is_index_correct(view)? {
-        broken("the index of published ports does not match the apps".to_owned());
+    if !super::indexes::is_index_correct(view)? {
+        broken("the index of ports, secrets and repositories does not match the apps".to_owned());
     }
     if !crate::deployments::references::is_index_correct(view)? {
         broken("the index of references does not match the apps and releases".to_owned());

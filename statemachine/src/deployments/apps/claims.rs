@@ -7,7 +7,7 @@ use super::Refusal;
 use super::command::refuse;
 use super::{Name, Spec, container};
 use crate::core::{Stop, View};
-use crate::deployments::instances::{self, PRIVATE_PORTS, PrivatePorts};
+use crate::deployments::instances::{self, PRIVATE_PORTS};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Build arguments with this prefix configure the builder itself, such as which cache it uses.
@@ -37,17 +37,6 @@ pub(super) fn check_build_variables(stored: Option<&Spec>, spec: &Spec) -> Resul
     container::refuse("build_env", &rule).map_err(Stop::Refuse)
 }
 
-/// The other app that is reached at `port` by its private name.
-pub(super) fn private_owner<'a>(
-    private: &'a BTreeMap<Name, PrivatePorts>,
-    app: &Name,
-    port: u16,
-) -> Option<&'a Name> {
-    let mut others = private.iter().filter(|(other, _)| *other != app);
-    let found = others.find(|(_, ports)| ports.port == port || ports.own == Some(port));
-    found.map(|(owner, _)| owner)
-}
-
 pub(super) fn check_ports(
     view: &dyn View,
     app: &Name,
@@ -65,8 +54,7 @@ pub(super) fn check_ports(
             );
             return container::refuse("ports", &rule).map_err(Stop::Refuse);
         }
-        if let Some(owner) = private_owner(&instances::private_ports(view)?, app, port) {
-            let owner = owner.clone();
+        if let Some(owner) = instances::private_owner(view, app, port)? {
             return refuse(Refusal::PortTaken { port, owner });
         }
     }

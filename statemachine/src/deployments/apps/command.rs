@@ -257,12 +257,11 @@ fn check_claims(view: &dyn View, name: &Name, spec: &Spec) -> Result<(), Stop<Re
 
 /// A port of the app that another app has, and that app.
 fn port_taken(view: &dyn View, name: &Name, spec: &Spec) -> Result<Option<(u16, Name)>, Fault> {
-    if spec.ports.is_empty() {
-        return Ok(None);
+    let mut taken = Vec::new();
+    for &port in spec.ports.keys() {
+        taken.extend(super::indexes::other_publisher(view, name, port)?.map(|owner| (owner, port)));
     }
-    let others = super::published::by_others(view, name)?.into_iter();
-    let taken = others.filter(|(port, _)| spec.ports.contains_key(port));
-    Ok(taken.min_by_key(|(port, owner)| (owner.clone(), *port)))
+    Ok(taken.into_iter().min().map(|(owner, port)| (port, owner)))
 }
 
 fn decide_run(

@@ -51,8 +51,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Removed { name } => {
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
-            APPS.delete(txn, name);
-            Ok(())
+            super::indexes::write_app(txn, name, None)
         }
     }
 }
@@ -75,7 +74,7 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
         modified: ctx.revision,
         modified_at: ctx.now,
     };
-    super::published::put_app(txn, name, &app)
+    super::indexes::write_app(txn, name, Some(&app))
 }
 
 fn update_references(txn: &mut Txn<'_>, before: Option<&App>, after: Option<&Spec>) -> Result<(), Fault> {
@@ -99,5 +98,5 @@ fn change(txn: &mut Txn<'_>, ctx: &Context, name: &Name, with: impl FnOnce(&mut 
     app.generation = app.generation.next();
     app.modified = ctx.revision;
     app.modified_at = ctx.now;
-    super::published::put_app(txn, name, &app)
+    super::indexes::write_app(txn, name, Some(&app))
 }

@@ -84,13 +84,10 @@ impl<'a> Rules<'a> {
         if !self.has_sso && spec.auth.values().any(|auth| auth.mode != AuthMode::Off) {
             broken.push(BrokenRule::NoSignIn);
         }
-        if !spec.ports.is_empty() {
-            let private = instances::private_ports(self.view)?;
-            for &port in spec.ports.keys() {
-                let owner = claims::private_owner(&private, app, port).cloned();
-                if owner.is_some() || PRIVATE_PORTS.contains(&port) {
-                    broken.push(BrokenRule::PrivatePort { port, owner });
-                }
+        for &port in spec.ports.keys() {
+            let owner = instances::private_owner(self.view, app, port)?;
+            if owner.is_some() || PRIVATE_PORTS.contains(&port) {
+                broken.push(BrokenRule::PrivatePort { port, owner });
             }
         }
         if spec.delivery.parent.is_none() {

@@ -369,7 +369,7 @@ pub(super) const ROUTES: Table<(String, String), Name> = Table::new(keys::ROUTES
 pub(crate) const TABLES: Tables = &[
     &APPS,
     &ROUTES,
-    &super::published::PUBLISHED,
+    &super::indexes::USES,
     &crate::deployments::references::REFERENCES,
     &crate::deployments::CHANGED,
 ];

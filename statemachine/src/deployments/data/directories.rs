@@ -1,6 +1,8 @@
 //! The data directories of an app: which one is current, which copies the nodes have, and what is being done to them.
 
-use super::{Backup, Backups, Data, Imported, Load, UPLOADED, Verification, Verifying};
+use super::{
+    Backup, Backups, Data, Failure, Imported, Load, StartFailure, UPLOADED, Verification, Verifying,
+};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, View};
 use crate::deployments::apps::Name;
 use crate::keys;
@@ -186,7 +188,7 @@ pub enum Operation {
         previous: Previous,
         /// Whether nothing but the failed start has written to the new directory.
         is_disposable: bool,
-        reason: String,
+        reason: StartFailure,
     },
     Load(Load),
 }
@@ -214,6 +216,8 @@ pub struct Directories {
     pub copies: Vec<Directory>,
     pub operation: Option<Operation>,
     pub undo: Option<Undo>,
+    /// See [`Directories::describe_failure`].
+    pub last_failure: Option<Failure>,
     pub last_import: Option<Imported>,
     /// The latest backup of the current generation.
     pub last_backup: Option<u64>,

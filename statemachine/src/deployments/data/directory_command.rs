@@ -2,7 +2,9 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
-use super::{DirectoryEvent, Event, LoadOutcome, PATH_BYTES_MAX, Refusal, VerifyOutcome};
+use super::{
+    DirectoryEvent, Event, Failure, LoadOutcome, PATH_BYTES_MAX, Refusal, StartFailure, VerifyOutcome,
+};
 use crate::core::{NodeId, Range, Revision, check_label};
 use crate::deployments::apps;
 use crate::deployments::instances::bounded;
@@ -57,7 +59,7 @@ pub enum DirectoryCommand {
     /// The app does not start on the new directory.
     Revert {
         since: Revision,
-        reason: String,
+        reason: StartFailure,
     },
     /// Restore the latest backup on this node, because the node with the data has failed.
     FailOver {
@@ -145,7 +147,7 @@ impl Draft<'_> {
             DirectoryCommand::Unpacked { since, node, id } => self.unpacked(since, node, id),
             DirectoryCommand::Stopped { since } => self.stopped(since),
             DirectoryCommand::Commit { since } => self.end_trial(since, None),
-            DirectoryCommand::Revert { since, ref reason } => self.end_trial(since, Some(reason)),
+            DirectoryCommand::Revert { since, ref reason } => self.end_trial(since, Some(reason.bounded())),
             DirectoryCommand::FailOver { node } => self.fail_over(node),
             DirectoryCommand::SetAbsence { absence } => {
                 if self.data.is_some() && self.row.absence != absence {
@@ -328,7 +330,7 @@ impl Draft<'_> {
 
     fn interrupt(&mut self) {
         if self.is_busy() {
-            self.record_failure("the restore or move was canceled, because the cluster itself was restored");
+            self.record_failure(Failure::ClusterRestored);
         }
         if self.data.is_some() || self.row != Directories::default() {
             self.record(DirectoryEvent::Interrupted);

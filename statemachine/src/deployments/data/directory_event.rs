@@ -3,7 +3,7 @@
 use super::backups::{BACKUPS, backups};
 use super::directories::*;
 use super::types::get;
-use crate::core::{Fault, NodeId, Txn};
+use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -87,9 +87,16 @@ pub enum DirectoryEvent {
         backup: u64,
         result: super::Verification,
     },
+    /// Ends the backup or the restore in progress.
+    Failed(super::Failure),
 }
 
-pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> Result<(), Fault> {
+pub(super) fn evolve(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    app: &Name,
+    event: &DirectoryEvent,
+) -> Result<(), Fault> {
     let mut row = directories(txn, app)?;
     match event {
         DirectoryEvent::Reported {
@@ -133,6 +140,11 @@ pub(super) fn evolve(txn: &mut Txn<'_>, app: &Name, event: &DirectoryEvent) -> R
                 set_backup(&mut row, id, previous.last_backup.or(previous.origin));
             }
             row.is_leaving = false;
+        }
+        DirectoryEvent::Failed(failure) => {
+            let reason = String::new();
+            super::backups::evolve(txn, ctx, app, &super::BackupEvent::Failed { reason })?;
+            row.last_failure = Some(failure.clone());
         }
         DirectoryEvent::Abandoned => row.operation = None,
         &DirectoryEvent::Committed { undo, failover } => {

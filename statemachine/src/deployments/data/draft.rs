@@ -2,12 +2,12 @@
 
 use super::command::{Refusal, refuse};
 use super::{
-    BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Operation, backups,
+    BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Failure, Operation, backups,
     directories, get,
 };
 use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
 use crate::deployments::apps::{self, App, Name};
-use crate::deployments::instances::{self, REASON_BYTES_MAX, Serving, bounded};
+use crate::deployments::instances::{self, Serving};
 use uuid::Uuid;
 
 pub(super) type Verdict<T = ()> = Result<T, Stop<Refusal>>;
@@ -59,9 +59,8 @@ impl<'a> Draft<'a> {
     }
 
     /// Also releases the app.
-    pub(super) fn record_failure(&mut self, reason: &str) {
-        let reason = bounded(reason, REASON_BYTES_MAX);
-        self.record_backups(BackupEvent::Failed { reason });
+    pub(super) fn record_failure(&mut self, failure: Failure) {
+        self.record(DirectoryEvent::Failed(failure));
     }
 
     pub(super) fn refuse<T>(&self, refusal: impl FnOnce(Name) -> Refusal) -> Verdict<T> {

@@ -65,7 +65,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             DATA.put(txn, app, &data);
         }
         Event::Backups { app, event } => backups::evolve(txn, ctx, app, event)?,
-        Event::Directories { app, event } => directory_event::evolve(txn, app, event)?,
+        Event::Directories { app, event } => directory_event::evolve(txn, ctx, app, event)?,
         Event::Gone { app } | Event::GivenUp { app } => DATA.delete(txn, app),
         Event::Awaited { app, waits } => {
             let mut data = DATA.expect(txn, app)?;

@@ -3,7 +3,10 @@
 //! There is no directory to switch back to, so the present data is backed up first.
 
 use super::draft::{Draft, Verdict};
-use super::{Backup, BackupEvent, DirectoryEvent, Operation, PATH_BYTES_MAX, Refusal, Undo};
+use super::{
+    Backup, BackupEvent, DirectoryEvent, Failure, LoadEnd, LoadOutcome, Operation, PATH_BYTES_MAX, Refusal,
+    Undo,
+};
 use crate::core::{Millis, Revision};
 use crate::deployments::addons;
 use crate::deployments::instances::{REASON_BYTES_MAX, bounded};
@@ -33,23 +36,12 @@ pub enum LoadStep {
     Started,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub enum LoadOutcome {
-    Loaded,
-    /// The data is unchanged.
-    Rejected,
-    /// The data may be incomplete.
-    Failed,
-}
-
 /// How an import has ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Imported {
     pub since: Revision,
     pub at: Millis,
-    pub outcome: LoadOutcome,
-    /// What the hook has dropped or changed, or why the import failed.
-    pub details: String,
+    pub end: LoadEnd,
 }
 
 impl Load {
@@ -106,7 +98,7 @@ impl Draft<'_> {
 
     pub(super) fn saved_before_load(&mut self, backup: Backup, load: Load) {
         if !backup.is_dump {
-            self.record_failure("cannot back up the database's present data; nothing was changed");
+            self.record_failure(Failure::NotSaved);
             return self.record(DirectoryEvent::Abandoned);
         }
         let number = backup.number;
@@ -146,11 +138,17 @@ impl Draft<'_> {
         let Some(load) = self.load_since(since) else {
             return;
         };
+        let end = LoadEnd {
+            outcome,
+            is_import: load.backup().is_none(),
+            saved: load.saved,
+            output: bounded(details, REASON_BYTES_MAX),
+        };
         let Some((backup, saved)) = load.backup().zip(load.saved) else {
-            return self.finish_import(&load, outcome, details);
+            return self.finish_import(since, end);
         };
         if outcome != LoadOutcome::Loaded {
-            self.record_failure(details);
+            self.record_failure(Failure::Load(end));
             return self.record(DirectoryEvent::Abandoned);
         }
         self.record(DirectoryEvent::RestoredFrom { backup });
@@ -168,29 +166,21 @@ impl Draft<'_> {
             .load_since(since)
             .is_some_and(|it| it.step != LoadStep::Started)
         {
-            self.finish_load(
-                since,
-                LoadOutcome::Rejected,
-                "the add-on's hook did not start; nothing was changed",
-            );
+            self.finish_load(since, LoadOutcome::Expired, "");
         }
     }
 
-    fn finish_import(&mut self, load: &Load, outcome: LoadOutcome, details: &str) {
-        match (outcome, load.saved) {
+    fn finish_import(&mut self, since: Revision, end: LoadEnd) {
+        if !end.outcome.is_unchanged() {
+            self.record(DirectoryEvent::Overwritten { backup: end.saved });
+            if end.outcome != LoadOutcome::Loaded {
+                self.record_failure(Failure::Load(end.clone()));
+            }
+        } else if let Some(backup) = end.saved {
             // A rejected dump leaves the backups and the target of an undo as they were.
-            (LoadOutcome::Rejected, Some(backup)) => self.record(DirectoryEvent::BackupDeleted { backup }),
-            (LoadOutcome::Rejected, None) => {}
-            (_, backup) => self.record(DirectoryEvent::Overwritten { backup }),
+            self.record(DirectoryEvent::BackupDeleted { backup });
         }
-        if outcome == LoadOutcome::Failed {
-            self.record_failure(details);
-        }
-        self.record(DirectoryEvent::ImportEnded(Imported {
-            since: load.since,
-            at: self.ctx.now,
-            outcome,
-            details: bounded(details, REASON_BYTES_MAX),
-        }));
+        let at = self.ctx.now;
+        self.record(DirectoryEvent::ImportEnded(Imported { since, at, end }));
     }
 }

@@ -20,6 +20,7 @@ mod directory_command;
 mod directory_event;
 mod draft;
 mod event;
+mod failure;
 mod load;
 mod nodes;
 mod restores;
@@ -39,7 +40,8 @@ pub use directory_command::DirectoryCommand;
 pub use directory_event::DirectoryEvent;
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use load::{Imported, Load, LoadOutcome, LoadSource, LoadStep};
+pub use failure::{Failure, LoadEnd, LoadOutcome, StartFailure};
+pub use load::{Imported, Load, LoadSource, LoadStep};
 pub use nodes::{
     NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
 };

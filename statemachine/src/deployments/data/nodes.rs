@@ -104,7 +104,7 @@ pub fn stranded(view: &dyn View, nodes: &BTreeSet<NodeId>) -> Result<Vec<Strande
                 is_unreachable: data.waiting_since.is_some(),
                 backed_up_at: row.latest_own_backup(&backups).map(|backup| backup.at),
                 is_moving: row.is_leaving || backups.restoring.is_some(),
-                failure: backups.failure.map(|(_, reason)| reason),
+                failure: row.describe_failure(&backups),
             });
         }
     }

@@ -3,7 +3,8 @@
 use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
-    Backup, BackupCommand, BackupEvent, DirectoryEvent, Event, Refusal, UPLOADED, backups, is_external,
+    Backup, BackupCommand, BackupEvent, DirectoryEvent, Event, Failure, Refusal, UPLOADED, backups,
+    is_external,
 };
 use crate::core::NodeId;
 
@@ -112,7 +113,7 @@ impl Draft<'_> {
         };
         self.make_way()?;
         if self.backups.asked.is_some() {
-            self.record_failure(&format!("backup failed: node {} is unavailable", data.node));
+            self.record_failure(Failure::NodeUnavailable(data.node));
         }
         self.decide_as_before(&BackupCommand::Restore {
             backup: Some(backup.number),
@@ -206,10 +207,7 @@ impl Draft<'_> {
         let is_import = matches!(command, BackupCommand::Import { .. });
         // Without a running replica, a node copies the directory, which has at most an old dump.
         if !is_import && !backup.is_dump && is_external(self.view, &self.app)? {
-            self.record_failure(&format!(
-                "backup failed: the add-on's service app is not running; retry after `onward app start {}`",
-                self.app
-            ));
+            self.record_failure(Failure::ServiceNotRunning(self.app.clone()));
             return Ok(());
         }
         let own = self.latest_own_backup().map(|own| own.number);
@@ -246,7 +244,7 @@ impl Draft<'_> {
                 previous,
                 is_disposable,
                 reason,
-            }) => self.revert(&previous, is_disposable, &reason),
+            }) => self.revert(&previous, is_disposable, reason),
             Some(_) => self.record(DirectoryEvent::Abandoned),
             None => {}
         }

@@ -6,10 +6,11 @@
 use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
-    BackupEvent, DirectoryEvent, Event, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring, is_external,
+    BackupEvent, DirectoryEvent, Event, Failure, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring,
+    StartFailure, is_external,
 };
 use crate::core::{Fault, NodeId, Revision};
-use crate::deployments::instances::{self, REASON_BYTES_MAX, bounded};
+use crate::deployments::instances::{self, bounded};
 use uuid::Uuid;
 
 impl Draft<'_> {
@@ -64,9 +65,8 @@ impl Draft<'_> {
     }
 
     pub(super) fn undo(&mut self) -> Verdict {
-        const CANCELED: &str = "it was canceled";
         match (self.row.operation.clone(), self.row.undo) {
-            (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(CANCELED)),
+            (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(StartFailure::Canceled)),
             (
                 Some(
                     Operation::Revert { .. }
@@ -78,7 +78,7 @@ impl Draft<'_> {
                 _,
             ) => self.refuse(|app| Refusal::Busy { app }),
             (Some(_), _) => {
-                self.record_failure(&format!("{CANCELED}; nothing was changed"));
+                self.record_failure(Failure::Canceled);
                 self.record(DirectoryEvent::Abandoned);
                 Ok(())
             }
@@ -144,7 +144,7 @@ impl Draft<'_> {
                 previous,
                 is_disposable,
                 reason,
-            }) => self.revert(&previous, is_disposable, &reason),
+            }) => self.revert(&previous, is_disposable, reason),
             _ => {}
         }
         Ok(())
@@ -152,7 +152,7 @@ impl Draft<'_> {
 
     fn switch(&mut self, purpose: Purpose, id: Uuid) {
         let Some(copy) = self.row.copy(id).cloned() else {
-            self.record_failure("the new data directory has disappeared; nothing was changed");
+            self.record_failure(Failure::CopyGone);
             return self.record(DirectoryEvent::Abandoned);
         };
         let generation = match (purpose, self.row.current) {
@@ -204,7 +204,7 @@ impl Draft<'_> {
         Ok(false)
     }
 
-    pub(super) fn end_trial(&mut self, trial: Revision, failure: Option<&str>) -> Verdict {
+    pub(super) fn end_trial(&mut self, trial: Revision, failure: Option<StartFailure>) -> Verdict {
         let Some(Operation::Trial {
             purpose,
             previous,
@@ -223,7 +223,7 @@ impl Draft<'_> {
                     previous,
                     // While the app was stopped, a one-off command may have written to it.
                     is_disposable: is_awaited && purpose != Purpose::Use,
-                    reason: bounded(reason, REASON_BYTES_MAX),
+                    reason,
                 };
                 self.hold(self.data.as_ref().map(|data| data.node), revert);
             }
@@ -258,7 +258,7 @@ impl Draft<'_> {
         });
     }
 
-    pub(super) fn revert(&mut self, previous: &Previous, is_disposable: bool, reason: &str) {
+    pub(super) fn revert(&mut self, previous: &Previous, is_disposable: bool, reason: StartFailure) {
         let app = self.app.clone();
         self.events.push(match previous.data.clone() {
             Some(data) => Event::Found {
@@ -286,14 +286,11 @@ impl Draft<'_> {
         if is_disposable {
             self.reject_upload(self.row.origin.filter(|_| self.row.origin != previous.origin));
         }
-        let outcome = if previous.was_usable {
-            "the app is back on its previous data"
+        self.record_failure(if previous.was_usable {
+            Failure::Reverted(reason)
         } else {
-            "the app still has no usable data"
-        };
-        self.record_failure(&format!(
-            "{outcome}, because it did not start on the new data: {reason}"
-        ));
+            Failure::StillUnusable(reason)
+        });
         self.record(DirectoryEvent::Abandoned);
     }
 }

@@ -27,6 +27,8 @@ pub enum VerifyOutcome {
     Skipped,
     /// The test was cut short, so an earlier result still stands.
     Interrupted,
+    /// The hook that the add-on runs has no `verify`.
+    Unsupported,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,15 +70,14 @@ impl Directories {
         self.tested_at = Some(result.at);
         match result.outcome {
             VerifyOutcome::Interrupted => return,
-            VerifyOutcome::Skipped
-                if self
-                    .verifications
-                    .get(&backup)
-                    .is_some_and(|it| it.outcome != result.outcome) =>
+            VerifyOutcome::Skipped | VerifyOutcome::Unsupported
+                if self.verifications.get(&backup).is_some_and(|it| {
+                    matches!(it.outcome, VerifyOutcome::Verified | VerifyOutcome::Failed)
+                }) =>
             {
                 return;
             }
-            VerifyOutcome::Skipped => {}
+            VerifyOutcome::Skipped | VerifyOutcome::Unsupported => {}
             VerifyOutcome::Failed if self.last_verified().is_some_and(|(newer, _)| newer > backup) => {}
             VerifyOutcome::Failed => self.unrestorable = self.unrestorable.max(Some(backup)),
             VerifyOutcome::Verified => {

@@ -14,6 +14,9 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     if !super::served::is_index_correct(view)? {
         broken.push("the index of served routes does not match the active replicas".to_owned());
     }
+    if !super::private::is_index_correct(view)? {
+        broken.push("the index of private ports does not match the apps".to_owned());
+    }
     SERVING.scan(view, &Range::all(), Order::Ascending, |app, serving| {
         let mut of_app = Vec::new();
         if apps::get(view, &app)?.is_none() {
@@ -60,7 +63,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         owned(&app, "a pending replica");
     }
     let mut ports = BTreeSet::new();
-    for (app, private) in super::private_ports(view)? {
+    for (app, private) in super::private::PORTS.list(view, &Range::all(), usize::MAX)? {
         if !names.contains(&app)
             || !private
                 .own

@@ -257,16 +257,8 @@ fn next_deadline(view: &dyn View, name: &Name, serving: &Serving) -> Result<Opti
     Ok(deadlines.into_iter().filter(|at| now < *at).min())
 }
 
-/// What it takes for a new declaration of an app to take effect.
+/// What it takes for a declaration of an app to take effect, including earlier changes that were never rolled out.
 pub fn effect_of(view: &dyn View, name: &Name, spec: &Spec) -> Result<Effect, Fault> {
-    if apps::get(view, name)?.is_some_and(|app| app.spec.runs_as(spec)) {
-        return Ok(Effect::Live);
-    }
-    pending_effect(view, name, spec)
-}
-
-/// As [`effect_of`], including earlier changes that were saved but never rolled out.
-pub fn pending_effect(view: &dyn View, name: &Name, spec: &Spec) -> Result<Effect, Fault> {
     if !needs_deploy(view, name, spec)? {
         return Ok(Effect::Live);
     }

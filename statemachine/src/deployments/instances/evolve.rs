@@ -521,7 +521,7 @@ impl Writer<'_, '_> {
         self.delete_existing(&SCALING, app)?;
         self.delete_existing(&PENDING, app)?;
         self.delete_existing(&PREFERRED, app)?;
-        self.delete_existing(&private::PORTS, app)
+        private::write(self.txn, app, None)
     }
 }
 

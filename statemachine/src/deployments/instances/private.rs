@@ -2,10 +2,10 @@
 
 use crate::core::{Fault, Range, Table, Txn, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::knows_processes;
+use crate::deployments::{has_indexes, knows_processes};
 use crate::keys;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 /// The ports that apps are assigned: above those that Linux gives to outgoing connections.
@@ -22,25 +22,38 @@ pub struct PrivatePorts {
 }
 
 pub(super) const PORTS: Table<Name, PrivatePorts> = Table::new(keys::PRIVATE_PORTS, "private ports");
+pub(super) const OWNERS: Table<u16, Name> = Table::new(keys::PRIVATE_PORT_OWNERS, "private port owners");
 
-/// The private ports of all apps.
-pub fn private_ports(view: &dyn View) -> Result<BTreeMap<Name, PrivatePorts>, Fault> {
-    Ok(PORTS.list(view, &Range::all(), usize::MAX)?.into_iter().collect())
+impl PrivatePorts {
+    fn all(self) -> impl Iterator<Item = u16> {
+        self.own.into_iter().chain([self.port])
+    }
 }
 
 pub fn private_ports_of(view: &dyn View, app: &Name) -> Result<Option<PrivatePorts>, Fault> {
     PORTS.get(view, app)
 }
 
-/// The ports that other apps publish, and that therefore cannot become private ports of `app`.
-fn published_by_others(view: &dyn View, app: &Name) -> Result<BTreeSet<u16>, Fault> {
-    if !apps::enforces_isolation(view)? {
-        return Ok(BTreeSet::new());
-    }
-    Ok(apps::published::by_others(view, app)?
-        .into_iter()
-        .map(|(port, _)| port)
+fn scanned(view: &dyn View) -> Result<BTreeMap<u16, Name>, Fault> {
+    let rows = PORTS.list(view, &Range::all(), usize::MAX)?.into_iter();
+    Ok(rows
+        .flat_map(|(app, ports)| ports.all().map(move |port| (port, app.clone())))
         .collect())
+}
+
+/// The app other than `app` that is reached at `port` by its private name.
+pub fn private_owner(view: &dyn View, app: &Name, port: u16) -> Result<Option<Name>, Fault> {
+    let owner = if has_indexes(view)? {
+        OWNERS.get(view, &port)?
+    } else {
+        scanned(view)?.remove(&port)
+    };
+    Ok(owner.filter(|owner| owner != app))
+}
+
+/// A port that another app publishes cannot become a private port.
+fn is_published(view: &dyn View, app: &Name, port: u16) -> Result<bool, Fault> {
+    Ok(apps::enforces_isolation(view)? && apps::indexes::other_publisher(view, app, port)?.is_some())
 }
 
 /// Gives an app its port, unless it has one.
@@ -48,13 +61,17 @@ pub(super) fn give(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
     if !knows_processes(txn)? || PORTS.contains(txn, app)? {
         return Ok(());
     }
-    let given: BTreeSet<u16> = private_ports(txn)?.values().map(|ports| ports.port).collect();
+    let known = if has_indexes(txn)? {
+        BTreeMap::from_iter(OWNERS.last(txn, &Range::all())?)
+    } else {
+        scanned(txn)?
+    };
     // That of a deleted app comes last: others may still have it in their environment.
-    let later = PRIVATE_PORTS.filter(|port| Some(port) > given.last());
-    let published = published_by_others(txn, app)?;
-    let is_free = |port: &u16| !given.contains(port) && !published.contains(port);
-    if let Some(port) = later.chain(PRIVATE_PORTS).find(is_free) {
-        PORTS.put(txn, app, &PrivatePorts { port, own: None });
+    let later = PRIVATE_PORTS.filter(|port| Some(port) > known.keys().next_back());
+    for port in later.chain(PRIVATE_PORTS) {
+        if !known.contains_key(&port) && !OWNERS.contains(txn, &port)? && !is_published(txn, app, port)? {
+            return write(txn, app, Some(PrivatePorts { port, own: None }));
+        }
     }
     Ok(())
 }
@@ -64,10 +81,39 @@ pub(super) fn claim(txn: &mut Txn<'_>, app: &Name, own: u16) -> Result<(), Fault
     let Some(ports) = PORTS.get(txn, app)?.filter(|ports| ports.own != Some(own)) else {
         return Ok(());
     };
-    let is_free = OWN.contains(&own)
-        && private_ports(txn)?.values().all(|other| other.own != Some(own))
-        && !published_by_others(txn, app)?.contains(&own);
+    let is_free =
+        OWN.contains(&own) && private_owner(txn, app, own)?.is_none() && !is_published(txn, app, own)?;
     let own = is_free.then_some(own);
-    PORTS.put(txn, app, &PrivatePorts { own, ..ports });
+    write(txn, app, Some(PrivatePorts { own, ..ports }))
+}
+
+/// Stores or removes an app's ports, and updates the index.
+pub(super) fn write(txn: &mut Txn<'_>, app: &Name, ports: Option<PrivatePorts>) -> Result<(), Fault> {
+    let before = PORTS.get(txn, app)?;
+    if has_indexes(txn)? {
+        for port in before.into_iter().flat_map(PrivatePorts::all) {
+            OWNERS.delete(txn, &port);
+        }
+        for port in ports.into_iter().flat_map(PrivatePorts::all) {
+            OWNERS.put(txn, &port, app);
+        }
+    }
+    match ports {
+        Some(ports) => PORTS.put(txn, app, &ports),
+        None if before.is_some() => PORTS.delete(txn, app),
+        None => {}
+    }
     Ok(())
+}
+
+pub(crate) fn build_index(txn: &mut Txn<'_>) -> Result<(), Fault> {
+    for (port, app) in scanned(txn)? {
+        OWNERS.put(txn, &port, &app);
+    }
+    Ok(())
+}
+
+pub(super) fn is_index_correct(view: &dyn View) -> Result<bool, Fault> {
+    let indexed = BTreeMap::from_iter(OWNERS.list(view, &Range::all(), usize::MAX)?);
+    Ok(!has_indexes(view)? || indexed == scanned(view)?)
 }

@@ -398,6 +398,7 @@ pub(crate) const TABLES: Tables = &[
     &FAILURES,
     &SERVING,
     &super::private::PORTS,
+    &super::private::OWNERS,
     &super::served::SERVED,
     &super::hooks::HOOK_RUNS,
     &super::delegation::DELEGATIONS,

@@ -181,10 +181,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             Some(Event::Moved { app, reference, to })
         }
         Command::Drop { app } => {
-            let mut all = apps::list(view, None, usize::MAX)?.items.into_iter();
-            if let Some((by, _)) =
-                all.find(|(_, row)| !row.deleting && row.spec.source.pushed_to().as_ref() == Some(&app))
-            {
+            if let Some((by, _)) = super::users(view, &app)?.into_iter().next() {
                 return refuse(Refusal::InUse { app, by });
             }
             REPOSITORIES

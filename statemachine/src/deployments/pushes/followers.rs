@@ -46,8 +46,10 @@ pub fn previewed_branch<'a>(spec: &Spec, reference: &'a str) -> Option<&'a str> 
 
 /// The apps whose source is the repository that the cluster stores for `repository`.
 pub fn users(view: &dyn View, repository: &Name) -> Result<Vec<(Name, apps::App)>, Fault> {
-    let mut all = apps::list(view, None, usize::MAX)?.items;
-    all.retain(|(_, row)| !row.deleting && row.spec.source.pushed_to().as_ref() == Some(repository));
+    let mut all = Vec::new();
+    for name in apps::indexes::users(view, apps::indexes::Use::Repository(repository))? {
+        all.extend(apps::get(view, &name)?.map(|row| (name, row)));
+    }
     Ok(all)
 }
 

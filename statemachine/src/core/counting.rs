@@ -1,9 +1,9 @@
 //! A view that counts the rows it reads, as a measure of work that does not depend on timing.
 
-use onward_statemachine::{Fault, Order, ValueVisitor, View, Visit};
+use super::{Fault, Order, ValueVisitor, View, Visit};
 use std::cell::Cell;
 
-pub(super) struct CountingView<'a>(pub &'a dyn View, pub &'a Cell<usize>);
+pub struct CountingView<'a>(pub &'a dyn View, pub &'a Cell<usize>);
 
 impl View for CountingView<'_> {
     fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
