@@ -104,3 +104,22 @@ async fn a_repeated_change_is_rolled_out_once() {
         assert_eq!(done["rollout"].as_u64(), rollout, "{replicas} {query}");
     }
 }
+
+#[tokio::test]
+async fn a_secret_stays_while_the_live_release_uses_it() {
+    let site = site().await.with_secrets().await;
+    site.json(
+        "PUT",
+        "/v1/apps/web",
+        &spec_with(&json!({"secrets": {"A": "db"}})),
+    )
+    .await
+    .ok();
+    site.deploy_web().await;
+    site.json("PUT", "/v1/apps/web", &spec_with(&json!({})))
+        .await
+        .ok();
+    assert_eq!(site.send("DELETE", "/v1/secrets/db", &[], "").await.status, 409);
+    site.deploy_web().await;
+    site.send("DELETE", "/v1/secrets/db", &[], "").await.ok();
+}

@@ -1,7 +1,7 @@
 //! Counts the declarations and releases that refer to each secret and source archive.
 
 use super::apps::{self, Spec};
-use super::{has_indexes, releases};
+use super::{has_indexes, instances, releases};
 use crate::core::{Fault, Range, Table, Txn, View};
 use crate::keys;
 use crate::teams::{Object, Owned};
@@ -28,6 +28,31 @@ pub(crate) fn is_referenced(view: &dyn View, object: &Object) -> Result<bool, Fa
     } else {
         Ok(scanned(view)?.contains_key(&object.to_string()))
     }
+}
+
+/// An app whose replicas could not restart without a secret. It reads the apps only if some release has the secret. Always
+/// `None` below the feature level of the index.
+pub(crate) fn live_user(view: &dyn View, secret: &str) -> Result<Option<apps::Name>, Fault> {
+    let key = Object::new(Owned::Secret, secret).to_string();
+    if !has_indexes(view)? || !REFERENCES.contains(view, &key)? {
+        return Ok(None);
+    }
+    for (name, app) in apps::list(view, None, usize::MAX)?.items {
+        let serving = instances::serving(view, &name)?.unwrap_or_default();
+        for number in BTreeSet::from_iter(serving.active.iter().map(|it| it.release).chain(serving.release)) {
+            let needs_it = |release: releases::Release| {
+                release
+                    .spec
+                    .env
+                    .values()
+                    .any(|value| value.secret() == Some(secret))
+            };
+            if !app.deleting && releases::get(view, &name, number)?.is_some_and(needs_it) {
+                return Ok(Some(name));
+            }
+        }
+    }
+    Ok(None)
 }
 
 /// Records that one row refers to `new` instead of `old`.

@@ -118,7 +118,7 @@ pub enum Refusal {
     Outdated,
     #[error("secret `{name}` not found")]
     NotFound { name: String },
-    #[error("secret `{name}` is in use by app `{app}`; remove it from the app first")]
+    #[error("secret `{name}` is in use by app `{app}`; remove it from the app and deploy that change first")]
     InUse { name: String, app: String },
     #[error("the total size of all secrets would be {bytes} bytes (maximum {BYTES_MAX})")]
     TooMuch { bytes: usize },
@@ -329,8 +329,11 @@ fn check_seed(view: &dyn View, name: &str) -> Result<(), Stop<Refusal>> {
     }
 }
 
-/// An app whose declaration refers to a secret.
+/// An app whose declaration or live release refers to a secret.
 fn given_to(view: &dyn View, secret: &str) -> Result<Option<String>, Fault> {
     let users = apps::indexes::users(view, apps::indexes::Use::Secret(secret))?;
-    Ok(users.into_iter().next().map(|app| app.0))
+    match users.into_iter().next() {
+        Some(app) => Ok(Some(app.0)),
+        None => Ok(crate::deployments::references::live_user(view, secret)?.map(|app| app.0)),
+    }
 }

@@ -136,6 +136,12 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         declared +=
             &format!("; the pending deploy keeps its configuration, so run `onward deploy {app}` again");
     }
+    if present
+        .as_ref()
+        .is_some_and(|it| !it.running && it.serving.release.is_some())
+    {
+        declared += "; the app is stopped, so nothing was rolled out";
+    }
     let has_served = present.is_some_and(|present| present.running && present.serving.release.is_some());
     if let Some(rollout) = done.value.rollout {
         session.output.message(&declared);
@@ -148,7 +154,11 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     }
     // This includes earlier changes that are still not live.
     if has_served && !no_deploy && session.client.app_get(&app).await?.value.needs_deploy {
-        declared += &format!("; run `onward deploy {app}` to roll it out");
+        declared += &if done.value.requires.as_deref() == Some("nothing") {
+            format!("; earlier changes are still not live, and `onward deploy {app}` rolls them out")
+        } else {
+            format!("; run `onward deploy {app}` to roll it out")
+        };
     }
     session.output.done(&done, |_| declared)
 }
@@ -295,7 +305,7 @@ fn fields(spec: &Spec) -> Value {
     without_repeated_source(json!(spec))
 }
 
-fn has_code(error: &Error, codes: &[&str]) -> bool {
+pub(super) fn has_code(error: &Error, codes: &[&str]) -> bool {
     error
         .problem()
         .is_some_and(|problem| codes.contains(&problem.code.as_str()))
