@@ -345,6 +345,10 @@ pub const APP_REFERENCES: u8 = 0x98;
 pub const ADDON_OPTIONS: u8 = 0x99;
 /// The app that has each private port, by port.
 pub const PRIVATE_PORT_OWNERS: u8 = 0x9a;
+/// The packs of incremental backups, by (app, backup).
+pub const BACKUP_PACKS: u8 = 0x9b;
+/// Archived write-ahead logs, by (app, revision).
+pub const WAL_BATCHES: u8 = 0x9c;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

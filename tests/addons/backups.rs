@@ -5,6 +5,25 @@ use crate::running::{json, told};
 use crate::support::engine::Engine;
 use crate::support::{Cluster, command::said, eventually};
 
+/// `prefix` has the programs; empty for the system's.
+pub fn build_image(engine: &Engine, name: &str, prefix: &str) {
+    let context = tempfile::tempdir().expect("a directory");
+    let script = std::process::Command::new("tests/support/postgres-image.sh")
+        .arg(context.path())
+        .arg(prefix)
+        .output();
+    said(&script.expect("the script runs"));
+    engine.build(name, context.path());
+}
+
+pub fn cluster_with(engine: &Engine) -> Cluster {
+    let cluster = Cluster::start_with_keys_and(1, &[("DOCKER_HOST", &engine.host())]);
+    eventually("the node offers containers", || {
+        told(&cluster, "node list").contains("containers")
+    });
+    cluster
+}
+
 #[test]
 fn a_backup_is_automatic_verified_and_keeps_what_a_dump_loses() {
     let cluster = Cluster::start_with_keys(1);
@@ -91,24 +110,18 @@ fn mariadb_keeps_row_history_and_time_zones() {
 #[ignore = "takes minutes: make nightly"]
 fn a_database_in_a_container_is_verified_restored_and_imported() {
     let engine = Engine::start();
-    let context = tempfile::tempdir().expect("a directory");
-    let script = std::process::Command::new("tests/support/postgres-image.sh")
-        .arg(context.path())
-        .output();
-    said(&script.expect("the script runs"));
-    engine.build("database:1", context.path());
-    let cluster = Cluster::start_with_keys_and(1, &[("DOCKER_HOST", &engine.host())]);
-    eventually("the node offers containers", || {
-        told(&cluster, "node list").contains("containers")
-    });
+    build_image(&engine, "database:1", "");
+    let cluster = cluster_with(&engine);
     told(&cluster, "addon add shop postgres --image database:1");
     sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
     back_up(&cluster, "shop");
     assert!(told(&cluster, "addon verify shop postgres").contains("physical backup with 1 table"));
     let dump = cluster.dir.path().join("shop.dump").display().to_string();
     told(&cluster, &format!("addon export shop postgres {dump}"));
+    let time = sql(&cluster, "shop", "SELECT to_json(now()) #>> '{}'");
     for line in [
         "addon restore shop postgres --yes",
+        &format!("addon restore shop postgres --to {time} --yes"),
         &format!("addon import shop postgres {dump} --yes"),
     ] {
         sql(&cluster, "shop", "DROP TABLE orders");

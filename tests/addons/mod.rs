@@ -4,3 +4,5 @@ mod backups;
 pub mod hooks;
 mod options;
 pub mod postgres;
+mod recovery;
+mod upgrade;

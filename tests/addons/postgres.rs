@@ -35,8 +35,15 @@ pub fn back_up(cluster: &Cluster, app: &str) -> String {
 fn install_hook(cluster: &Cluster, script: &str) {
     let hooks = cluster.dir.path().join("hooks/addons");
     std::fs::create_dir_all(&hooks).expect("writable");
-    let common = include_str!("../../appliers/deployments/hooks/common.sh");
-    let script = script.replace(r#". "${0%/*}/common.sh""#, common);
+    let include = |line: &str| match line.strip_prefix(r#". "${0%/*}/"#) {
+        Some(name) => std::fs::read_to_string(format!(
+            "appliers/deployments/hooks/{}",
+            name.trim_end_matches('"')
+        ))
+        .expect("a file"),
+        None => format!("{line}\n"),
+    };
+    let script = String::from_iter(script.lines().map(include));
     std::fs::write(hooks.join("postgres"), script).expect("writable");
     std::fs::set_permissions(hooks.join("postgres"), PermissionsExt::from_mode(0o755)).expect("writable");
 }

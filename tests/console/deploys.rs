@@ -207,3 +207,29 @@ fn variables(cluster: &Cluster, browser: &Browser) {
     wait_for_rollout(cluster);
     assert_eq!(stored(), json!({"C": "3", "D": "4", "ODD": odd}));
 }
+
+#[test]
+#[ignore = "takes a minute: make nightly"]
+fn a_database_is_restored_to_a_time() {
+    let cluster = Cluster::start_with_keys(1);
+    let sql = |statement| crate::addons::postgres::sql(&cluster, "shop", statement);
+    cluster.ok(&["addon", "add", "shop", "postgres"]);
+    let browser = console_of(&cluster.nodes[0]);
+    browser.go("app/shop?tab=data");
+    browser.shows("Recoverable to any time");
+    sql("CREATE TABLE orders AS SELECT 7");
+    let time = sql("SELECT to_json(clock_timestamp()) #>> '{}' FROM pg_sleep(1)");
+    sql("DROP TABLE orders");
+    crate::support::eventually("the mistake is archived", || {
+        json(&cluster, "addon list shop")["addons"][0]["recoverable"]["until"].as_str() > Some(&time)
+    });
+    browser.press("Restore to a time");
+    let choose =
+        "document.querySelector('dialog [name=time]').value = new Date(arguments[0]).toLocaleString('sv')";
+    browser.run(choose, &[&time]);
+    browser.fill("Type shop to confirm", "shop");
+    browser.confirm("Restore");
+    browser.shows("restored ");
+    assert_eq!(sql("TABLE orders"), "7");
+    browser.assert_clean();
+}

@@ -176,7 +176,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     cluster.ok(&["apply", "-f", &cluster.file("web.yaml", app)]);
     cluster.ok(&["deploy", "web", "--from", path(source.path())]);
     cluster.ok(&words("job enqueue web noop"));
-    cluster.ok(&words("addon add cached redis"));
+    cluster.ok(&words("addon add shop postgres"));
     cluster
 }
 

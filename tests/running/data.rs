@@ -126,3 +126,83 @@ fn a_backup_is_downloaded_and_restored_into_another_app() {
     told(&cluster, &format!("app restore copy --file {file} --yes"));
     answers(&cluster, "copy/kept", "web");
 }
+
+#[test]
+fn backups_on_an_agent_share_their_data_and_give_back_one_file() {
+    let cluster = Cluster::start_with_agents(1, 1);
+    declare(&cluster, "web", &[RUN]);
+    Source::new().deploy(&cluster, "web");
+    let run = |script: &str| {
+        cluster.ok(&[
+            "exec",
+            "web",
+            "--",
+            "sh",
+            "-c",
+            &format!("cd $DATA_DIR; {script}"),
+        ])
+    };
+    let sum = run("head -c 4M /dev/urandom >large; mkdir d; printf old >'d/a b'; cksum large");
+    home(&cluster, "web");
+    told(&cluster, "app backup web");
+    run("printf new >'d/a b'");
+    let listed = super::json(&cluster, "app backup web");
+    assert!(listed["backups"][0]["size"].as_u64() > Some(4 << 20), "{listed}");
+    assert!(
+        listed["stored_size"]
+            .as_u64()
+            .is_some_and(|size| size < 4200 << 10),
+        "{listed}"
+    );
+
+    cluster.ok(&["app", "restore", "web", "1", "--path", "./d/a b", "--yes"]);
+    assert_eq!(run("cat d/a* d/.before-restore-*/*"), "oldnew");
+    let refusal = cluster.refusal(&["app", "download", "web", "--path", "d"]);
+    assert!(refusal.contains("no regular file"), "{refusal}");
+
+    // Released clients check the archive against its ETag, and resume with ranges.
+    let get =
+        || crate::support::http_client().get(format!("{}/v1/apps/web/backups/2", cluster.nodes[0].http));
+    let whole = get().send().expect("a response");
+    let tag = whole.headers()["etag"].clone();
+    let bytes = whole.bytes().expect("a body");
+    assert_eq!(
+        tag,
+        format!("\"{}\"", onward_statemachine::files::Digest::of(&bytes))
+    );
+    let rest = get()
+        .header("range", "bytes=3000000-")
+        .header("if-range", tag)
+        .send()
+        .expect("a response");
+    assert!(rest.bytes().expect("a body") == bytes[3_000_000..]);
+
+    let listed = super::json(&cluster, "app backup web --full");
+    assert!(listed["stored_size"].as_u64() > Some(8 << 20), "{listed}");
+
+    // The next backup releases what only the deleted one has used.
+    told(&cluster, "app delete-backup web 1 --yes");
+    run("rm large");
+    told(&cluster, "app backup web");
+    told(&cluster, "app restore web 2 --yes");
+    assert_eq!(run("cksum large"), sum);
+
+    // Damage to earlier backups does not pass to a new one.
+    told(&cluster, "app backup web");
+    let damage =
+        "find . -path '*/files/*' -type f -size +3M -exec sh -c 'chmod u+w $0; shred -xn1 $0' {} ';' -print";
+    let damaged = std::process::Command::new("sh")
+        .args(["-c", damage])
+        .current_dir(&cluster.nodes[0].dir)
+        .output();
+    assert_ne!(crate::support::command::said(&damaged.expect("it runs")), "");
+    assert!(get().send().expect("a response").status().is_server_error());
+    told(&cluster, "app backup web");
+    told(
+        &cluster,
+        &format!(
+            "app download web --file {}/web.tar.gz",
+            cluster.dir.path().display()
+        ),
+    );
+}

@@ -8,7 +8,7 @@ use crate::server::endpoints::endpoints;
 use crate::server::params::query;
 use crate::server::problem::{QUERY_INVALID, codes};
 use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path};
-use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons};
+use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons, UpgradeAddon};
 use crate::wire::latest::apps::Event;
 use onward_statemachine::deployments::addons::{self, Id, State};
 use onward_statemachine::deployments::apps::{self, Name};
@@ -47,6 +47,8 @@ endpoints! {
     ADDON_ADD => add, Named(Write, App), writes, query<AddAddon>, done;
     /// Replace the options of an add-on, or create it with them
     ADDON_CONFIGURE => configure, Named(Write, App), writes, query<AddAddon>, body<AddonOptions>, done;
+    /// Change the major version of an add-on's server
+    ADDON_UPGRADE => upgrade, Named(Write, App), writes, body<UpgradeAddon>, done;
     /// Delete an add-on with its data and backups
     ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
 }
@@ -189,6 +191,7 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         options_error: configuration.error,
         backed_up_at: backups.kept.last().map(|it| time(it.at)),
         verified_at: directories.last_verified().map(|(_, it)| time(it.at)),
+        recoverable: super::backups::recoverable(&directories).pop(),
         stuck,
         health,
         health_reason,
@@ -249,6 +252,28 @@ async fn configure(
     app.propose_together(call, commands).await?.answer()
 }
 
+async fn upgrade(
+    app: App,
+    Path((name, kind)): Path<(String, String)>,
+    call: Call,
+    Json(request): Json<UpgradeAddon>,
+) -> Answer {
+    let command = addons::Command::Upgrade {
+        id: Id {
+            app: Name(name),
+            kind,
+        },
+        version: request.version,
+        image: request.image,
+        upgrade: if request.use_old_data {
+            addons::Upgrade::UseOldData
+        } else {
+            addons::Upgrade::Convert
+        },
+    };
+    app.propose(call, Command::Addons(command)).await?.answer()
+}
+
 async fn remove(
     app: App,
     Path((name, kind)): Path<(String, String)>,
@@ -278,6 +303,7 @@ impl ConvertFrom<AddonOptions> for addons::Options {
             extensions: options.extensions,
             memory_mib: options.memory_mib,
             settings: options.settings,
+            recovery_days: options.recovery_days,
         }
     }
 }
@@ -291,6 +317,7 @@ impl ConvertFrom<addons::Options> for AddonOptions {
             extensions: options.extensions,
             memory_mib: options.memory_mib,
             settings: options.settings,
+            recovery_days: options.recovery_days,
         }
     }
 }
@@ -303,6 +330,7 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::DeployRequested { .. } => ("deploy_requested", None),
             addons::Event::OptionsRequested { .. } => ("options_requested", None),
             addons::Event::OptionsRefused { reason, .. } => ("options_refused", Some(reason)),
+            addons::Event::UpgradeRequested { .. } => ("upgrade_requested", None),
             addons::Event::Assigned { .. } => ("assigned", None),
             addons::Event::Ready { .. } => ("ready", None),
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),

@@ -91,7 +91,23 @@ impl ContentRequest {
         found: &ReadResult<(Digest, u64)>,
     ) -> Result<Response, FilesError> {
         let (digest, size) = found.value;
-        let tag = format!("\"{digest}\"");
+        let store = app.dependencies.files.as_ref();
+        let read = |from| async move {
+            let store = store.ok_or_else(|| FilesError::Io("this node does not store files".to_owned()))?;
+            store.read(digest, from).await
+        };
+        self.answer_with(found, &digest.to_string(), size, read).await
+    }
+
+    /// `read` provides the content from an offset on.
+    pub(crate) async fn answer_with<T, F: Future<Output = Result<Box<dyn FilePieces>, FilesError>>>(
+        &self,
+        found: &ReadResult<T>,
+        tag: &str,
+        size: u64,
+        read: impl FnOnce(u64) -> F,
+    ) -> Result<Response, FilesError> {
+        let tag = format!("\"{tag}\"");
         let part = match is_known(&self.headers, &tag) {
             true => Part::Known,
             // Only GET has ranges (RFC 9110 section 14.2).
@@ -112,12 +128,7 @@ impl ContentRequest {
             Part::Known => (StatusCode::NOT_MODIFIED, None, None),
         };
         let body = match sent {
-            Some((from, size)) if size > 0 && self.method != Method::HEAD => {
-                let store = app.dependencies.files.as_ref();
-                let store =
-                    store.ok_or_else(|| FilesError::Io("this node does not store files".to_owned()))?;
-                body(store.read(digest, from).await?, size)
-            }
+            Some((from, size)) if size > 0 && self.method != Method::HEAD => body(read(from).await?, size),
             _ => Body::empty(),
         };
         let mut response = Response::new(body);

@@ -37,6 +37,7 @@ pub(crate) struct AppEntry {
 pub(crate) struct BackupTimes {
     pub stored: Option<onward_statemachine::Millis>,
     pub verified: Option<onward_statemachine::Millis>,
+    pub recoverable: Option<(onward_statemachine::Millis, onward_statemachine::Millis)>,
 }
 
 #[derive(Default)]

@@ -72,8 +72,12 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
         });
     }
     let backups = data::backups(view, app)?;
+    if directories.archives_in_vain(&backups) {
+        entry.alarms.push(AppAlarm::NotRecoverable { app: app.clone() });
+    }
     let times = BackupTimes {
         stored: directories.failover_backup(&backups).map(|it| it.at),
+        recoverable: directories.recoverable().pop(),
         verified: directories.last_verified().map(|(_, it)| it.at),
     };
     if let Some(reason) = directories.describe_failure(&backups) {

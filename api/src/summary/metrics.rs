@@ -42,7 +42,18 @@ fn of_backups(count: &Count<'_>) -> Vec<Metric> {
         );
         Some(metric.labelled("app", app))
     });
-    stored.chain(verified).collect()
+    let recoverable = count.backups().filter_map(|(app, times)| {
+        let (from, until) = times.recoverable?;
+        Some([("from", from), ("until", until)].map(|(bound, time)| {
+            let metric = Metric::new(
+                "onward_app_recoverable_timestamp_seconds",
+                "The start and the end of the latest period to which this app's database can be recovered, in Unix time.",
+                Reading::Gauge(time.0 / 1000),
+            );
+            metric.labelled("app", app).labelled("bound", &bound)
+        }))
+    });
+    stored.chain(verified).chain(recoverable.flatten()).collect()
 }
 
 fn of_summary(summary: &Summary) -> Vec<Metric> {

@@ -124,6 +124,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Instances.HandBack", "the builder"),
     ("Addons.Add", "a developer, on a route of its own"),
     ("Addons.AddAndDeploy", "a developer, on a route of its own"),
+    ("Addons.Upgrade", "a developer, on a route of its own"),
     ("Addons.Configure", "a developer, on a route of its own"),
     (
         "Addons.Remove",

@@ -9,11 +9,12 @@ use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
 use onward_agent_protocol::tls::Fingerprint;
 use onward_agent_protocol::{LoginKind, Request, State, Update};
 use onward_node::{CallError, Stream, Unsealed, UploadHeader};
-use onward_runner::{Link, Receipt, Report};
+use onward_runner::{DataTask, Link, Receipt, Report};
 use onward_runner_builds::registry_url;
 use onward_runner_git::{Login, MirrorContents};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
+use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
 use onward_statemachine::files::Digest;
 use onward_statemachine::upgrades::Order;
 use onward_upgrade::{Link as _, ServerLink, digest_of};
@@ -153,6 +154,7 @@ impl Calls {
                 apps,
                 is_linearizable,
             } => respond(stream, link.data_records(apps, is_linearizable).await).await,
+            Request::TaskFiles(app) => respond(stream, self.task_files(app).await).await,
             Request::Repository(app) => respond(stream, self.repository(&app)).await,
             Request::Login { kind, url } => respond(stream, self.login(kind, &url).await).await,
             Request::Download(digest) => self.download(digest, stream).await,
@@ -212,7 +214,15 @@ impl Calls {
 
     async fn report(&self, report: Report) -> Result<(Receipt, Revision), CallError> {
         let receipt = if self.permissions().may_report(&report) {
-            if let Report::ArchiveUsed { digest, .. } | Report::BackupTaken { digest, .. } = report {
+            if let Report::ArchiveUsed { digest, .. }
+            | Report::BackupTaken { digest, .. }
+            | Report::PackStored { digest, .. }
+            | Report::BackupStored { digest, .. }
+            | Report::WalArchived {
+                batch: WalBatch { digest, .. },
+                ..
+            } = report
+            {
                 self.require(self.session.has_file(digest), format_args!("file {digest}"))?;
             }
             self.link.report(report).await?
@@ -322,10 +332,47 @@ impl Calls {
         Ok(None)
     }
 
+    async fn task_files(&self, app: Name) -> Result<TaskFiles, CallError> {
+        let permissions = self.confirmed_permissions().await?;
+        let task = permissions
+            .assignment
+            .apps
+            .get(&app)
+            .and_then(|it| it.data_task.as_ref());
+        self.require(task.is_some(), format_args!("the backups of app `{app}`"))?;
+        if let Some(DataTask::Restore { backup, .. }) = task {
+            self.session.grant_files([backup.digest]);
+        }
+        self.link.task_files(app).await
+    }
+
+    fn check_download(&self, digest: Digest) -> Result<(), CallError> {
+        if self.session.has_file(digest) {
+            return Ok(());
+        }
+        let permissions = self.permissions();
+        let files = |app| {
+            self.acceptor
+                .context
+                .reader
+                .read(|view| data::task_files(view, app))
+        };
+        match permissions.restored_app(digest).map(files) {
+            Some(TaskFiles::None) => Ok(()),
+            // An agent that has not asked for the other files would restore without them.
+            Some(_) => Err(CallError::permanent(
+                "this restore requires an agent of release 0.3 or later; if it is one, retry",
+            )),
+            None => self.require(
+                permissions.data_tasks().any(|app| files(app).contains(digest)),
+                format_args!("file {digest}"),
+            ),
+        }
+    }
+
     async fn download(&self, digest: Digest, stream: &mut Stream) -> io::Result<()> {
         let opened = async {
-            let is_allowed = self.session.has_file(digest) || self.permissions().restores(digest);
-            self.require(is_allowed, format_args!("file {digest}"))?;
+            self.check_download(digest)?;
             let path = self
                 .acceptor
                 .files

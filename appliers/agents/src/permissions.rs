@@ -123,13 +123,31 @@ impl Permissions {
     pub(crate) fn takes_backup(&self) -> bool {
         let mut apps = self.assignment.apps.values();
         apps.any(|app| matches!(app.data_task, Some(DataTask::Backup { .. })))
+            || self.assignment.own_data.keys().any(|app| self.archives_wal(app))
     }
 
-    pub(crate) fn restores(&self, digest: Digest) -> bool {
-        let mut apps = self.assignment.apps.values();
-        apps.any(
-            |app| matches!(&app.data_task, Some(DataTask::Restore { backup, .. }) if backup.digest == digest),
-        )
+    fn archives_wal(&self, app: &Name) -> bool {
+        self.assignment
+            .catalog
+            .get(app)
+            .is_some_and(|entry| entry.serves_addon)
+            && matches!(self.assignment.data(app), DataLocation::Here(_))
+    }
+
+    /// The apps that the agent backs up or restores.
+    pub(crate) fn data_tasks(&self) -> impl Iterator<Item = &Name> {
+        self.assignment
+            .apps
+            .iter()
+            .filter(|(_, app)| app.data_task.is_some())
+            .map(|(name, _)| name)
+    }
+
+    /// The app into which the agent restores this backup.
+    pub(crate) fn restored_app(&self, digest: Digest) -> Option<&Name> {
+        let mut apps = self.assignment.apps.iter();
+        let found = apps.find(|(_, app)| matches!(&app.data_task, Some(DataTask::Restore { backup, .. }) if backup.digest == digest));
+        found.map(|(name, _)| name)
     }
 
     /// Whether a report concerns the agent's own work.
@@ -167,7 +185,10 @@ impl Permissions {
                 self.assignment.catalog.contains_key(app)
                     && *self.assignment.data(app) != DataLocation::OtherNode
             }
-            Report::BackupStarted { app } | Report::BackupTaken { app, .. } => {
+            Report::BackupStarted { app }
+            | Report::BackupTaken { app, .. }
+            | Report::PackStored { app, .. }
+            | Report::BackupStored { app, .. } => {
                 matches!(task(app), Some(DataTask::Backup { .. }))
             }
             Report::BackupRestored { app, .. } | Report::BackupUnpacked { app, .. } => {
@@ -175,6 +196,7 @@ impl Permissions {
             }
             // The report claims nothing, and only a user can switch to one of its directories.
             Report::DataDirectories { directories, .. } => directories.len() <= REPORTED_MAX,
+            Report::WalArchived { app, .. } => self.archives_wal(app),
             Report::DataTaskFailed { app, .. } => task(app).is_some(),
         }
     }

@@ -156,7 +156,7 @@ size_of() { du -sk "$1" 2>/dev/null | awk '{ size = $1 } END { printf "%.0f", si
 
 wants_physical_backup() {
     [ "$ADDON_MODE:${ADDON_PURPOSE:-}" = managed:backup ] || return 1
-    has_space $((2 * $(size_of "$state"))) && return
+    has_space $((2 * $(size_of "$state/data"))) && return
     echo "warning: taking a dump, because a physical backup requires twice the database's size plus 1 GiB of free space" >&2
     return 1
 }
@@ -165,8 +165,7 @@ print_physical_backup() {
     create_work_directory
     echo "$ADDON_NAME" >"$work/onward-physical-${state##*/}"
     copy_data "$work/files"
-    cp "$state/admin-password" "$work"
-    tar -c -C "$work" "onward-physical-${state##*/}" admin-password files
+    tar -c -C "$work" "onward-physical-${state##*/}" files
 }
 
 # Creates the server's data from the physical backup that a restore has put into a new $DATA_DIR, if there is one.
@@ -176,7 +175,6 @@ unpack() {
     mkdir -p "$state/unpacked" "$state/data.new"
     tar -x --no-same-owner -C "$state/unpacked" <"$DATA_DIR/backup/dump"
     extract_data "$state/unpacked/files" "$state/data.new"
-    mv "$state/unpacked/admin-password" "$state"
     rm -r "$state/unpacked"
     touch "$state/from-backup"
     sync -f "$state"
@@ -208,7 +206,7 @@ scratch_pid=
 # Replaces this shell with the hook, for the scratch server. It has the default settings, which need little memory.
 exec_in_scratch() {
     DATA_DIR=$scratch HOST=127.0.0.1 PORT=$scratch_port ADDON_HOST=127.0.0.1 ADDON_PORT=$scratch_port ADDON_MODE=managed \
-        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' SCRATCH_PID=$scratch_pid \
+        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' ADDON_ARCHIVE='' SCRATCH_PID=$scratch_pid \
         exec nice setpriv --pdeathsig TERM "$0" "$@" 7<&-
 }
 

@@ -6,7 +6,7 @@ use onward_runner_builds::Builds;
 use onward_servers_registry::holds::{self, Part};
 use onward_statemachine::deployments::{apps, data, instances, releases};
 use onward_statemachine::files::{self, Digest};
-use onward_statemachine::{Command, Fault, View};
+use onward_statemachine::{Command, Fault, Outcome, View, teams};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -47,6 +47,19 @@ async fn release(pass: &Pass) -> Result<(), PassError> {
         pass.propose(Command::Files(files::Command::Release { holder }))
             .await?;
     }
+    let holders = pass.read(|view| files::holders(view, data::HOLDERS));
+    for app in BTreeSet::from_iter(holders.iter().filter_map(|holder| teams::app_of_holder(holder))) {
+        // The state is read again for each batch, because a backup may begin meanwhile, with the content of an expired one.
+        let next = |view: &dyn View| match data::backups(view, &app)?.asked {
+            Some(_) => Ok(None),
+            None => Ok(data::release_expired(view, &app)?.pop()),
+        };
+        while let Some(command) = pass.read(next) {
+            if let Outcome::Refused { refusal, .. } = pass.propose(command).await? {
+                return Err(refusal.into());
+            }
+        }
+    }
     Ok(())
 }
 
@@ -71,19 +84,7 @@ fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
     // In reverse, an image loses its manifest before its blobs, so it never appears complete without them.
     holders.extend(files::holders(view, holds::PREFIX)?.into_iter().rev());
     holders.retain(|holder| !needed.contains(holder) && !busy.iter().any(|app| holder.starts_with(app)));
-    let mut dropped = files::holders(view, data::HOLDERS)?;
-    for (app, backups) in data::all_backups(view)? {
-        // A backup that is being made may have the content of one that was dropped.
-        let prefix = format!("{}{app}/", data::HOLDERS);
-        dropped.retain(|holder| !(backups.asked.is_some() && holder.starts_with(&prefix)));
-        dropped.retain(|holder| {
-            backups
-                .kept
-                .iter()
-                .all(|backup| data::holder(&app, backup.digest) != *holder)
-        });
-    }
-    Ok([holders, dropped].concat())
+    Ok(holders)
 }
 
 #[cfg(test)]

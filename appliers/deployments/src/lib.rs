@@ -159,6 +159,7 @@ impl Deployments {
                 &context,
                 Arc::clone(&snapshots),
                 Arc::clone(&batches),
+                Arc::clone(&files),
             )),
             routes: Arc::new(ReplicaRoutes::new(
                 status.node,
@@ -233,6 +234,7 @@ impl Deployments {
             &self.context,
             Arc::clone(&self.snapshots),
             Arc::clone(&self.batches),
+            Arc::clone(&self.files),
         ))
     }
 
@@ -276,6 +278,7 @@ impl Deployments {
             context: context.clone(),
             snapshots: Arc::clone(&self.snapshots),
             batches: Arc::clone(&self.batches),
+            files: Arc::clone(&self.files),
             keys: self.keys.clone(),
             publisher: self.publisher.clone(),
             runners: self.host.remote.clone(),

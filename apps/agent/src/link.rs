@@ -6,7 +6,7 @@ use onward_node::{BoxFuture, Unsealed};
 use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::NodeRecord;
+use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeMap;
@@ -67,6 +67,10 @@ impl Link for Connection {
 
     fn backup_quota(&self, app: Name, app_quota: Option<u64>) -> Call<'_, BackupQuota> {
         Box::pin(self.read(Request::BackupQuota { app, app_quota }))
+    }
+
+    fn task_files(&self, app: Name) -> Call<'_, TaskFiles> {
+        Box::pin(self.read(Request::TaskFiles(app)))
     }
 
     fn data_records(

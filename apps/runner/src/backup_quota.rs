@@ -16,6 +16,16 @@ pub struct BackupQuota {
 }
 
 impl BackupQuota {
+    /// Checks the whole size of an incremental backup, which also keeps the packs that it shares with expiring backups.
+    pub(crate) fn check_alone(&self, bytes: u64) -> Result<(), String> {
+        BackupQuota {
+            files_quota: None,
+            retained_bytes: 0,
+            ..*self
+        }
+        .check(bytes)
+    }
+
     /// Checks a backup that has reached this size.
     pub(crate) fn check(&self, bytes: u64) -> Result<(), String> {
         let mib = |bytes: u64| format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20));

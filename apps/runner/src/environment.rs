@@ -93,6 +93,10 @@ impl Environment {
             let addons = self.link.addon_variables(app.clone(), address, reader.clone());
             env.extend(addons.await.map_err(Failure::transient)?);
         }
+        // On a node of an earlier release, spooled WAL would fill the disk.
+        if self.link.assignment().serves_addon(app) && self.platform.has_directories() {
+            env.insert("ADDON_NODE_ARCHIVES".to_owned(), "yes".to_owned());
+        }
         env.extend(self.unsealed(&spec.env, reader).await?);
         Ok((env, user))
     }

@@ -5,7 +5,7 @@ use onward_node::{BoxFuture, CallError, Unsealed};
 use onward_runner_builds::NeededBuilds;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::NodeRecord;
+use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
@@ -64,6 +64,9 @@ pub trait Link: Send + Sync + 'static {
         apps: Option<Vec<Name>>,
         is_linearizable: bool,
     ) -> Call<'_, BTreeMap<Name, NodeRecord>>;
+
+    /// What the app's current [`DataTask`](crate::DataTask) reads. Linearizable. From feature level 12 on.
+    fn task_files(&self, app: Name) -> Call<'_, TaskFiles>;
 }
 
 /// What the servers know about an instance that a node has found on its machine.

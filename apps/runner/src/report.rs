@@ -3,7 +3,7 @@
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Detection, Findings, Name, SourceId};
-use onward_statemachine::deployments::data::Observation;
+use onward_statemachine::deployments::data::{Identity, Layout, Observation, WalBatch};
 use onward_statemachine::deployments::instances::{LaunchResult, Progress, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs, releases};
@@ -137,6 +137,28 @@ pub enum Report {
         app: Name,
         requested: Revision,
         id: Uuid,
+    },
+    /// A pack of the backup in progress is among the cluster's files. From feature level 12 on.
+    PackStored {
+        app: Name,
+        digest: Digest,
+        size: u64,
+    },
+    /// As [`Report::BackupTaken`], for an incremental backup or a base for WAL. From feature level 12 on.
+    BackupStored {
+        app: Name,
+        requested: Revision,
+        digest: Digest,
+        size: u64,
+        archive_size: u64,
+        layout: Layout,
+    },
+    /// From feature level 12 on.
+    WalArchived {
+        app: Name,
+        directory: Identity,
+        batch: WalBatch,
+        size: u64,
     },
 }
 

@@ -218,6 +218,7 @@ impl Runner {
             settings: settings.clone(),
             scratch: scratch.clone(),
             frozen: frozen.clone(),
+            spools: Default::default(),
             files,
         });
         let leases = Arc::new(Leases::new(
@@ -347,6 +348,7 @@ impl Runner {
         tokio::join!(
             Box::pin(self.drivers.run()),
             Box::pin(reconcile),
+            Box::pin(self.reconciler.backups.run_archiver(tasks)),
             Box::pin(self.leases.keep()),
             Box::pin(self.monitor.run(tasks)),
             Box::pin(self.cleanup.run(tasks)),

@@ -21,7 +21,7 @@ use onward_runner_host::processes;
 use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::Users;
 use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
-use onward_statemachine::deployments::data::NodeRecord;
+use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
 use onward_statemachine::deployments::instances::{
     Instance, Kind, Ordinal, Progress, Rollout, RolloutNumber, State, Step,
 };
@@ -199,6 +199,9 @@ impl Link for Host {
         unavailable()
     }
     fn backup_quota(&self, _: Name, _: Option<u64>) -> Call<'_, BackupQuota> {
+        unavailable()
+    }
+    fn task_files(&self, _: Name) -> Call<'_, TaskFiles> {
         unavailable()
     }
     fn data_records(&self, _: Option<Vec<Name>>, _: bool) -> Call<'_, BTreeMap<Name, NodeRecord>> {

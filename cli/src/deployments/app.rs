@@ -70,7 +70,7 @@ commands! {
         Logs(super::logs::Logs) => super::logs::run,
         /// Back up an app's data
         #[command(after_help = examples!["app backup shop"])]
-        Backup(backups::Which) => backups::back_up,
+        Backup(backups::BackUp) => backups::back_up,
         /// List the backups of an app's data, newest first
         #[command(after_help = examples!["app backups shop"])]
         Backups(backups::Which) => backups::list,
@@ -82,6 +82,7 @@ commands! {
             "app restore shop",
             "app restore shop 12 --node 3 --yes",
             "app restore shop --undo",
+            "app restore shop 12 --path uploads/logo.png",
             "app restore shop-stage --from shop",
             "app restore shop --file shop-backup-12.tar.gz",
         ])]

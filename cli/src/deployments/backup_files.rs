@@ -1,5 +1,6 @@
 //! Backups of app data as local files: `onward app download`, and the upload for `onward app restore --file`.
 
+use super::single_file;
 use crate::files::{get, put};
 use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for};
 use clap::Args;
@@ -19,6 +20,9 @@ pub struct Download {
     /// The local file to write [default: APP-backup-NUMBER.tar.gz]
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Save only this file of the data directory, by default under its own name
+    #[arg(long, value_parser = single_file::relative_path)]
+    path: Option<String>,
     /// Overwrite an existing file
     #[arg(long)]
     force: bool,
@@ -29,6 +33,7 @@ pub(super) async fn download(session: &mut Session<'_>, arguments: Download) -> 
         app,
         backup,
         file,
+        path,
         force,
     } = arguments;
     if file.as_deref() == Some(Path::new("-")) {
@@ -37,9 +42,12 @@ pub(super) async fn download(session: &mut Session<'_>, arguments: Download) -> 
         ));
     }
     let number = find(session, &app, backup).await?.backup;
+    if let Some(path) = path {
+        return single_file::download(session, &app, number, &path, file.as_deref(), force).await;
+    }
     let path = file.unwrap_or_else(|| format!("{app}-backup-{number}.tar.gz").into());
     may_write(&path, force)?;
-    let mut download = session.client.app_backup_get(&app, number).await?;
+    let mut download = session.client.app_backup_stream(&app, number, None).await?;
     get::save(session, &mut download, &path, private_temporary_for).await
 }
 

@@ -1,7 +1,7 @@
 //! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
 
-use super::backup_files;
 use super::reason::with_quoted;
+use super::{backup_files, single_file};
 use crate::shell::{Cell, Failure, Result, Session, Table, age, exact, printable, size};
 use clap::Args;
 use onward_api_client::client::Consistency;
@@ -19,6 +19,16 @@ pub struct Which {
     pub(super) app: String,
 }
 
+/// Arguments of `app backup`.
+#[derive(Debug, Args)]
+pub struct BackUp {
+    /// The name of the app
+    pub(super) app: String,
+    /// Read and store all data again, instead of sharing unchanged data with earlier backups
+    #[arg(long)]
+    pub(super) full: bool,
+}
+
 /// Arguments of `app restore`.
 #[derive(Debug, Args)]
 pub struct Restore {
@@ -32,6 +42,9 @@ pub struct Restore {
     /// Restore a backup file that `onward app download` saved
     #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup", "undo"])]
     file: Option<PathBuf>,
+    /// Restore only this file of the data directory, while the app keeps running
+    #[arg(long, value_parser = single_file::relative_path, conflicts_with_all = ["from", "file", "undo", "node"])]
+    path: Option<String>,
 }
 
 /// Which backup to restore, and where.
@@ -41,13 +54,20 @@ pub struct RestoreOptions {
     backup: Option<u64>,
     /// The node to restore to [default: the node that holds the data, or any node if that one is lost]
     #[arg(long, value_name = "ID")]
-    node: Option<u64>,
+    pub(super) node: Option<u64>,
     /// Return to the data from before the last restore, or cancel the restore in progress
     #[arg(long, conflicts_with_all = ["backup", "node"])]
     undo: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
-    yes: bool,
+    pub(super) yes: bool,
+}
+
+impl RestoreOptions {
+    /// Whether the server chooses what to restore.
+    pub(super) fn is_default(&self) -> bool {
+        self.backup.is_none() && !self.undo
+    }
 }
 
 /// Arguments of `app delete-backup`.
@@ -89,6 +109,19 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
         .filter_map(|it| Some((it.backup, it.verification.as_ref()?)));
     if let Some((number, result)) = tested.next().filter(|(_, it)| it.outcome != "verified") {
         session.output.message(&not_verified(&app, number, result));
+    }
+    for period in found.value.recoverable.iter().rev() {
+        session.output.message(&format!(
+            "{app}: recoverable to any time {}",
+            describe_period(period)
+        ));
+    }
+    let total: u64 = found.value.backups.iter().map(|it| it.size).sum();
+    if let Some(stored) = found.value.stored_size.filter(|stored| *stored < total) {
+        session.output.message(&format!(
+            "{app}: the backups share their unchanged data, and take {} together",
+            size(stored)
+        ));
     }
     session.output.show(&found, |found| {
         let mut table = Table::new(
@@ -135,6 +168,10 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
         }
         table
     })
+}
+
+pub(super) fn describe_period(period: &app_data::RecoverablePeriod) -> String {
+    format!("from {} until {}", exact(period.from), exact(period.until))
 }
 
 fn not_verified(app: &str, number: u64, result: &app_data::Verification) -> String {
@@ -184,10 +221,14 @@ pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<
 }
 
 /// Takes a backup, which is the first in the result.
-pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped<Backups>> {
+pub(super) async fn take(session: &mut Session<'_>, app: &str, full: bool) -> Result<Stamped<Backups>> {
     let newest = |found: &Stamped<Backups>| found.value.backups.first().map(|it| it.backup);
     let before = newest(&session.client.app_backups(app).await?);
-    let asked = session.client.app_back_up(app).await?;
+    let asked = if full {
+        session.client.app_back_up_in_full(app).await?
+    } else {
+        session.client.app_back_up(app).await?
+    };
     let done = follow(session, app, asked.revision).await?;
     // A restore that someone requests meanwhile ends the backup, and leaves no failure behind.
     if newest(&done) <= before {
@@ -198,8 +239,8 @@ pub(super) async fn take(session: &mut Session<'_>, app: &str) -> Result<Stamped
     Ok(done)
 }
 
-pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> Result {
-    let done = take(session, &app).await?;
+pub(super) async fn back_up(session: &mut Session<'_>, BackUp { app, full }: BackUp) -> Result {
+    let done = take(session, &app, full).await?;
     session.output.done(&done, |done| {
         let made = &done.value.backups[0];
         format!(
@@ -211,6 +252,16 @@ pub(super) async fn back_up(session: &mut Session<'_>, Which { app }: Which) -> 
 }
 
 pub(super) async fn delete(session: &mut Session<'_>, Delete { app, backup, yes }: Delete) -> Result {
+    if !session
+        .client
+        .app_backups(&app)
+        .await?
+        .value
+        .recoverable
+        .is_empty()
+    {
+        session.output.message("warning: if a recoverable period begins with this backup, it will begin with the next one, or be lost");
+    }
     session
         .output
         .confirm(&format!("permanently delete backup {backup} of app {app}"), yes)?;
@@ -226,7 +277,11 @@ pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Re
         options,
         from,
         file,
+        path,
     } = arguments;
+    if let Some(path) = path {
+        return single_file::restore(session, &app, options.backup, &path, options.yes).await;
+    }
     match (file, from) {
         (Some(file), _) => restore_file(session, &app, &file, options).await,
         (None, Some(from)) if from != app => restore_other(session, &app, from, options).await,
@@ -282,6 +337,19 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
         return undo_restore(session, &app, yes).await;
     }
     let kept = session.client.app_backups(&app).await?.value;
+    if let Some(time) = kept.default_time.filter(|_| backup.is_none()) {
+        session.output.confirm(
+            &format!(
+                "recover the lost data of app {app} up to its last archived write, at {}",
+                exact(time)
+            ),
+            yes,
+        )?;
+        let mut latest = app_data::Recover::default();
+        (latest.to, latest.node) = (None, node);
+        let requested = session.client.app_data_recover(&app, &latest).await?;
+        return arrive(session, &app, requested.revision).await;
+    }
     let backup = backup.or(kept.default_backup);
     let chosen = kept
         .backups
@@ -292,6 +360,16 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
             session
                 .output
                 .message(&format!("warning: {}", not_verified(&app, it.backup, result)));
+        }
+        if let Some(period) = kept
+            .recoverable
+            .last()
+            .filter(|period| period.until.0 > it.made_at.0)
+        {
+            session.output.message(&format!(
+                "warning: backup {} lacks the writes that were archived until {}; `onward addon restore --to` recovers them",
+                it.backup, exact(period.until)
+            ));
         }
         let what = format!(
             "replace the data of app {app} with backup {} from {}",
@@ -359,6 +437,9 @@ pub(super) async fn arrive(session: &mut Session<'_>, app: &str, asked: u64) -> 
             return format!("{app}: the app has no data directory");
         };
         let mut text = format!("{app}: data is now in {} on node {}", data.path, data.node);
+        if let Some(time) = backups.recovered_to {
+            text += &format!("\nthe database is as of {}; any unlogged tables are empty", exact(time));
+        }
         if backups.awaits_start {
             text += "\nthe app is not running, so the dump is not loaded yet; if it fails to load when the app starts, the \
                  app returns to its previous data";

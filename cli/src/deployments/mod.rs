@@ -21,6 +21,8 @@ pub(crate) mod logs;
 pub(crate) mod node;
 pub(crate) mod proxy;
 mod reason;
+mod replica;
+mod single_file;
 mod tables;
 mod tasks;
 pub(crate) mod top;

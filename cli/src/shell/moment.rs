@@ -35,7 +35,9 @@ fn read<Z: TimeZone<Offset: Display>>(text: &str, now: &DateTime<Z>) -> Result<D
         let moment = ago.and_then(|ago| now.clone().checked_sub_signed(ago));
         return moment.ok_or_else(|| format!("{text} is too far in the past"));
     }
-    if let Ok(moment) = DateTime::parse_from_rfc3339(text) {
+    if let Ok(moment) =
+        DateTime::parse_from_rfc3339(text).or_else(|_| DateTime::parse_from_str(text, "%F %T%.f%#z"))
+    {
         return Ok(moment.with_timezone(&zone));
     }
     let day = match text {

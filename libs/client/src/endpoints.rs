@@ -108,6 +108,7 @@ declare! {
 
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
+    ADDON_UPGRADE = POST "/v1/apps/{app}/addons/{addon}/upgrade";
     ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
     ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";
 
@@ -118,6 +119,7 @@ declare! {
     APP_DATA_RESTORE = POST "/v1/apps/{app}/data/restore";
     APP_DATA_MOVE = POST "/v1/apps/{app}/data/move";
     APP_DATA_UNDO = POST "/v1/apps/{app}/data/undo";
+    APP_DATA_RECOVER = POST "/v1/apps/{app}/data/recover";
     APP_DATA_LOAD = POST "/v1/apps/{app}/data/load";
     APP_DATA_ACKNOWLEDGE = POST "/v1/apps/{app}/data/acknowledge";
     APP_DATA_COPIES = GET "/v1/apps/{app}/data/copies";

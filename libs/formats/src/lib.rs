@@ -2,6 +2,7 @@
 //! This crate performs no I/O.
 
 pub mod backup;
+pub mod chunked;
 pub mod dotenv;
 pub mod pem;
 pub mod reason;

@@ -215,6 +215,13 @@ alarms! {
             .command("; see ", format!("addon backups {app} {addon}"))
     }
 
+    /// A database archives its write-ahead log, but has only dumps, on which the log cannot be replayed.
+    NotRecoverable { app: Name } ("recovery", "apps", Warning, "addon-backups.md#what-a-backup-contains") {
+        about(App, app, format!("the database of app `{app}` cannot be recovered to a time, because its backups are dumps"))
+            .command(": free disk space or remove its tablespaces, and run ", format!("app backup {app}"))
+            .fix("back_up", "Back up now")
+    }
+
     /// Creating, repairing or removing an add-on failed.
     AddonFailed { app: Name, addon: String, reason: String } ("addon", "apps", Warning, "addons.md") {
         about(App, app, format!("add-on `{addon}` of app `{app}` failed: {reason}"))

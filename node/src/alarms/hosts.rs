@@ -66,6 +66,18 @@ alarms! {
         ))
     }
 
+    /// A database's write-ahead log has waited for more than a minute to be archived.
+    ArchiveStalled { app: Name, error: Option<String> } ("wal_archive", "apps", Critical, "addon-backups.md#stalled-archive") {
+        let description = about(App, app, format!(
+            "the write-ahead log of app `{app}` is not being archived, so its latest writes have only one copy, and its disk \
+             is filling up"
+        ));
+        match error {
+            Some(error) => description.then(&format!(": {error}")),
+            None => description.command(": see ", format!("logs {app}")),
+        }
+    }
+
     /// An agent cannot apply the site settings, open its ports or save its state.
     AgentFailing { error: String } ("agent_error", "agents", Warning, "agents.md#failures") {
         about_site(error)

@@ -79,7 +79,7 @@ impl Affected {
             Event::Teams(teams::Event::Shared { app, .. }) => drop(self.apps.insert(app.clone())),
             // Quotas and paused work concern many apps, and a removed add-on no longer names its service app.
             Event::Teams(_) | Event::Recovery(_) | Event::Addons(addons::Event::Removed { .. }) => {
-                self.is_everything = true
+                self.is_everything = true;
             }
             Event::Addons(event) => drop(self.addon_owners.insert(event.app().clone())),
             _ => {

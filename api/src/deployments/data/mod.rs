@@ -51,6 +51,12 @@ codes!(data::Refusal {
     NotRunning => 409 "app_data_not_running",
     /// Only a running add-on can verify the backups that its hook has taken.
     NotVerifiable => 409 "app_data_not_verifiable",
+    /// No backup and archived log cover the requested time.
+    NotRecoverable => 409 "app_data_not_recoverable",
+    /// A database can be recovered only into a managed add-on of the same type.
+    OtherKind => 409 "app_data_other_kind",
+    /// A part of an incremental backup expired while the backup was being added.
+    PackMissing => 409 "app_data_pack_missing",
 });
 
 impl ConvertFrom<data::Data> for Data {
@@ -110,6 +116,16 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::Failed(failure) => {
             reason = Some(failure.to_string());
             ("failed", None)
+        }
+        DirectoryEvent::PacksAdded { backup, .. } => ("stored_incrementally", Some(backup)),
+        DirectoryEvent::BaseAdded(base) => ("recoverable", Some(base.backup)),
+        DirectoryEvent::WalArchived(_) => ("log_archived", None),
+        DirectoryEvent::PacksDistrusted { .. } => ("full_backup_due", None),
+        DirectoryEvent::ChainClosed => ("log_ended", None),
+        DirectoryEvent::WalExpired { .. } => ("log_expired", None),
+        DirectoryEvent::ReplayPlanned(replay) => {
+            reason = Some(format!("app `{}` as of {}", replay.source, time(replay.until).0));
+            ("recovering", None)
         }
         DirectoryEvent::Abandoned => ("abandoned", None),
         DirectoryEvent::Committed { failover: None, .. } => ("committed", None),

@@ -13,9 +13,22 @@ const VARIABLES_MAX: usize = 32;
 /// All secrets share one size limit, so one add-on must not take much of it.
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
-/// The line by which a built-in hook loads the shared functions. A deployed hook is one file.
-const INCLUDE: &str = r#". "${0%/*}/common.sh""#;
-const COMMON: &str = include_str!("../../hooks/common.sh");
+/// The files that the built-in hooks source. A deployed hook is one file.
+const INCLUDED: [(&str, &str); 4] = [
+    ("common.sh", include_str!("../../hooks/common.sh")),
+    (
+        "postgres-import.sh",
+        include_str!("../../hooks/postgres-import.sh"),
+    ),
+    (
+        "postgres-backup.sh",
+        include_str!("../../hooks/postgres-backup.sh"),
+    ),
+    (
+        "postgres-upgrade.sh",
+        include_str!("../../hooks/postgres-upgrade.sh"),
+    ),
+];
 /// Begins the line in which a hook lists the optional parts of the protocol that it implements.
 const FEATURES: &str = "# onward-features:";
 
@@ -78,7 +91,11 @@ impl AddonHook {
             return Ok(AddonHook::Site(directory.join(kind)));
         }
         if let Some(hook) = BUILT_IN.iter().find(|hook| hook.kind == kind) {
-            return Ok(AddonHook::BuiltIn(hook.script.replace(INCLUDE, COMMON)));
+            let include =
+                |script: String, (name, text)| script.replace(&format!(r#". "${{0%/*}}/{name}""#), text);
+            return Ok(AddonHook::BuiltIn(
+                INCLUDED.into_iter().fold(hook.script.to_owned(), include),
+            ));
         }
         let mut kinds = BTreeSet::from(BUILT_IN.map(|hook| hook.kind.to_owned()));
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();

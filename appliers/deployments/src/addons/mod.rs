@@ -10,6 +10,7 @@ mod orphans;
 mod plan;
 mod provision;
 mod service;
+mod upgrade;
 mod variables;
 mod verify;
 

@@ -279,7 +279,9 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
         return Some(Action::Load(since));
     }
     let is_due = match entry.row.state {
-        State::Ready { instance } => !service.is_external() && instance != active.since,
+        State::Ready { instance } => {
+            !service.is_external() && (instance != active.since || entry.row.failure.is_some())
+        }
         _ => true,
     };
     let verify = entry.verifying.map(Action::Verify);

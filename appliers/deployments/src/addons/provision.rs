@@ -3,12 +3,15 @@
 use super::hook::{AddonHook, default_image, parse_variables};
 use super::operations::{Operation, REDACTED, new_credentials};
 use super::service::{
-    allow_physical_backups, apply_options, declaration, new_service, option_variables, schedule_backups,
-    source,
+    allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
+    schedule_backups, set_recovery, source,
 };
 use super::variables::Credentials;
 use onward_runner_host::hooks::TIMEOUT;
-use onward_statemachine::deployments::addons::{OPTIONS_FEATURE_LEVEL, Options, Report, Service, State};
+use onward_statemachine::deployments::addons::{
+    OPTIONS_FEATURE_LEVEL, Options, RECOVERY_DAYS, Report, Service, State,
+};
+use onward_statemachine::deployments::data::{BackupCommand, DirectoryCommand};
 use onward_statemachine::deployments::{apps, instances, nodes, releases};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Command, Fault, Revision, View, files, secrets};
@@ -19,7 +22,7 @@ use std::io::{Seek, Write};
 const RECENT_ROLLOUTS: usize = 10;
 
 impl Operation<'_> {
-    fn options(&self) -> &Options {
+    pub(super) fn options(&self) -> &Options {
         self.configuration.wanted()
     }
 
@@ -37,6 +40,9 @@ impl Operation<'_> {
                 "the version, memory and settings of an external server are up to its administrator"
                     .to_owned(),
             );
+        }
+        if options.recovery_days.is_some() && (is_external || !hook.supports("wal")) {
+            return Err("only a managed PostgreSQL server has point-in-time recovery".to_owned());
         }
         if option_variables(options)
             .iter()
@@ -117,6 +123,9 @@ impl Operation<'_> {
         let mut spec = declaration(&self.task.id.kind, service, image);
         if self.is_upgraded() && !self.row.is_preview && hook.supports("verify") {
             schedule_backups(&mut spec.backup);
+            if hook.supports("wal") && !service.is_external() {
+                set_recovery(&mut spec, RECOVERY_DAYS);
+            }
         }
         let stored = self.pass.read(|view| apps::get(view, &service.app));
         let expect = stored.as_ref().map_or(Revision(0), |row| row.modified);
@@ -127,7 +136,7 @@ impl Operation<'_> {
     }
 
     /// A declaration with this node's hook and the add-on's options.
-    fn updated(&self, hook: &AddonHook, mut spec: apps::Spec) -> Result<apps::Spec, String> {
+    pub(super) fn updated(&self, hook: &AddonHook, mut spec: apps::Spec) -> Result<apps::Spec, String> {
         let archive = hook
             .archive()
             .map_err(|error| format!("cannot package the hook: {error}"))?;
@@ -153,6 +162,7 @@ impl Operation<'_> {
                 .container
                 .base_image
                 .clone_from(&running.container.base_image);
+            set_recovery(&mut wanted, archives(&running).into());
         }
         let wanted = self.updated(hook, wanted)?;
         let mut configured = running.clone();
@@ -175,12 +185,15 @@ impl Operation<'_> {
             words.extend(variables.iter().map(String::as_str).chain(["./hook", "check"]));
             self.run_in_instance(service, &words, None).await?;
         }
-        self.deploy_with_hook(service, wanted, row.modified)
-            .await
-            .map(Some)
+        let has_gap = archives(&wanted) != archives(&running);
+        let mut commands = self.deploy_with_hook(service, wanted, row.modified).await?;
+        if has_gap {
+            commands.push(DirectoryCommand::CloseChain.on(&service.app));
+        }
+        Ok(Some(commands))
     }
 
-    async fn deploy_with_hook(
+    pub(super) async fn deploy_with_hook(
         &self,
         service: &Service,
         mut spec: apps::Spec,
@@ -224,6 +237,9 @@ impl Operation<'_> {
         let hook = self.hook().ok();
         if let Some(hook) = &hook {
             self.check_options(hook, service.is_external())?;
+            if let Some(commands) = self.upgrade(service, hook).await? {
+                return Ok(commands);
+            }
             if let Some(commands) = self.redeploy(service, hook).await? {
                 return Ok(commands);
             }
@@ -263,6 +279,9 @@ impl Operation<'_> {
             }));
             return Ok(commands);
         }
+        if self.configuration.upgrade.is_some() {
+            commands.push(BackupCommand::Ask.on(&service.app));
+        }
         commands.push(self.report(Report::Ensured {
             instance: instance.unwrap_or_default(),
             variables: credentials.variables.keys().cloned().collect(),
@@ -291,7 +310,7 @@ impl Operation<'_> {
             .map_err(|how| format!("the database is not usable: {how}"))
     }
 
-    async fn run_in_instance(
+    pub(super) async fn run_in_instance(
         &self,
         service: &Service,
         words: &[&str],
@@ -317,7 +336,11 @@ fn running_spec(view: &dyn View, app: &apps::Name) -> Result<Option<apps::Spec>,
 }
 
 /// Why the last deploy failed, if it began after a revision.
-fn failed_deploy(view: &dyn View, app: &apps::Name, after: Revision) -> Result<Option<String>, Fault> {
+pub(super) fn failed_deploy(
+    view: &dyn View,
+    app: &apps::Name,
+    after: Revision,
+) -> Result<Option<String>, Fault> {
     let rollouts = instances::rollouts(view, app, None, RECENT_ROLLOUTS)?.items;
     let last = rollouts
         .into_iter()

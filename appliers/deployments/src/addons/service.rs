@@ -20,6 +20,7 @@ const DUMP: &str = r#"./hook dump >"$DATA_DIR/backup/dump""#;
 /// Tells a hook that its dump is a backup, which may therefore be physical.
 const AS_BACKUP: &str = "export ADDON_PURPOSE=backup; ";
 const MEMORY: &str = "ADDON_MEMORY_MIB";
+const ARCHIVE: &str = "ADDON_ARCHIVE";
 const STOP_GRACE_MS: u64 = 60_000;
 
 /// A hexadecimal string of at most 64 random digits.
@@ -120,6 +121,24 @@ pub(super) fn schedule_backups(backup: &mut Backup) {
     }
 }
 
+/// WAL expires only when a backup is taken, so archiving requires a schedule.
+pub(super) fn set_recovery(spec: &mut Spec, days: u32) {
+    if days == 0 {
+        spec.env.remove(ARCHIVE);
+    } else if spec
+        .env
+        .insert(ARCHIVE.to_owned(), EnvValue::Plain("yes".to_owned()))
+        .is_none()
+        && spec.backup.every_s.is_none()
+    {
+        schedule_backups(&mut spec.backup);
+    }
+}
+
+pub(super) fn archives(spec: &Spec) -> bool {
+    spec.env.contains_key(ARCHIVE)
+}
+
 /// Leaves a backup command alone that a user has changed.
 pub(super) fn allow_physical_backups(spec: &mut Spec) {
     if spec.backup.run.as_deref() == Some(DUMP) {
@@ -158,6 +177,9 @@ pub(super) fn apply_options(spec: &mut Spec, options: &Options) {
     // A limit that a user has set on the service app itself stays.
     if options.memory_mib.is_some() || spec.env.contains_key(MEMORY) {
         spec.container.memory_mib = options.memory_mib;
+    }
+    if let Some(days) = options.recovery_days {
+        set_recovery(spec, days);
     }
     if options.image.is_some() {
         spec.container.base_image.clone_from(&options.image);

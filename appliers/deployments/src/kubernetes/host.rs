@@ -6,7 +6,7 @@ use crate::snapshot::Snapshots;
 use ipnet::IpNet;
 use onward_access::KeyRing;
 use onward_apphost::RemoteRunners;
-use onward_node::{BoxFuture, CallError, KubernetesLogin, Live, NodeContext};
+use onward_node::{BoxFuture, CallError, Files, KubernetesLogin, Live, NodeContext};
 use onward_runner::{Kubernetes, Runner};
 use onward_runner_drivers::kubernetes::{Client, Config, KubernetesDriver, PodImage, PodImages};
 use onward_servers_registry::passwords;
@@ -21,6 +21,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 pub(crate) struct Host {
     pub(crate) context: NodeContext,
     pub(crate) snapshots: Arc<Snapshots>,
+    pub(crate) files: Arc<dyn Files>,
     pub(crate) batches: batches::Reports,
     pub(crate) keys: Option<KeyRing>,
     pub(crate) publisher: Publisher,
@@ -73,6 +74,7 @@ impl Host {
             &self.context,
             Arc::clone(&self.snapshots),
             Arc::clone(&self.batches),
+            Arc::clone(&self.files),
         );
         let kubernetes = Kubernetes {
             cluster: cluster.clone(),

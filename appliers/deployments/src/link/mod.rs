@@ -2,6 +2,7 @@
 
 pub(crate) mod assignment;
 pub(crate) mod batches;
+mod packs;
 pub(crate) mod queries;
 mod reports;
 #[cfg(test)]
@@ -11,7 +12,8 @@ use crate::addons::Sources;
 use crate::snapshot::Snapshots;
 use crate::{ACTOR, PROPOSE_DEADLINE};
 use onward_node::{
-    BoxFuture, CallError, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets, Unsealed,
+    BoxFuture, CallError, Files, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets,
+    Unsealed,
 };
 use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
 use onward_runner_drivers::InstanceId;
@@ -31,6 +33,7 @@ pub(crate) struct ReplicaLink {
     secrets: Option<Arc<dyn Secrets>>,
     snapshots: Arc<Snapshots>,
     batches: batches::Reports,
+    files: Arc<dyn Files>,
     latest: Mutex<Arc<Assignment>>,
 }
 
@@ -40,6 +43,7 @@ impl ReplicaLink {
         context: &NodeContext,
         snapshots: Arc<Snapshots>,
         batches: batches::Reports,
+        files: Arc<dyn Files>,
     ) -> Self {
         ReplicaLink {
             node,
@@ -49,6 +53,7 @@ impl ReplicaLink {
             latest: Mutex::new(Arc::new(snapshots.current().0.assignment(node))),
             snapshots,
             batches,
+            files,
         }
     }
 
@@ -239,6 +244,18 @@ impl Link for ReplicaLink {
             Ok(self
                 .reader
                 .read(|view| queries::backup_quota(view, &app, app_quota)))
+        })
+    }
+
+    fn task_files(&self, app: Name) -> Call<'_, data::TaskFiles> {
+        Box::pin(async move {
+            let read = self
+                .read_confirmed(|view| Ok((data::task_files(view, &app)?, data::backups(view, &app)?.asked)));
+            let (mut files, asked) = read.await?;
+            if let (data::TaskFiles::Incremental { packs, .. }, Some(_)) = (&mut files, asked) {
+                packs::exclude_damaged(&*self.files, &*self.reader, packs).await;
+            }
+            Ok(files)
         })
     }
 

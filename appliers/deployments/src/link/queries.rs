@@ -58,12 +58,15 @@ pub(super) fn backup_quota(
     let backups = data::backups(view, app)?;
     let now = onward_statemachine::system::clock(view)?.now;
     let numbers = data::retained(&backups, &data::directories(view, app)?, &policy, now);
-    let retained = backups.kept.iter().filter(|it| numbers.contains(&it.number));
+    let retained = data::with_sizes(
+        view,
+        data::backup_files(view, app, |number| numbers.contains(&number))?,
+    )?;
     Ok(BackupQuota {
         files_quota,
         files_bytes: files::total(view)?.bytes,
         app_quota: app_quota.or(files_quota.map(|quota| quota / 2)),
-        retained_bytes: retained.map(|backup| backup.size).sum(),
+        retained_bytes: retained.iter().map(|(_, size)| size).sum(),
     })
 }
 

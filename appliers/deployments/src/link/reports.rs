@@ -143,7 +143,38 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             requested: since,
             id,
         } => DirectoryCommand::Unpacked { since, node, id }.on(&app),
-        Report::BackupStarted { app } => return release_expired_backups(view, &app),
+        // The periodic cleanup is too slow for frequent backups.
+        Report::BackupStarted { app } => return data::release_expired(view, &app),
+        Report::PackStored { app, digest, size } => hold(view, &app, digest, size)?,
+        Report::BackupStored {
+            app,
+            requested: asked,
+            digest,
+            size,
+            archive_size,
+            layout,
+        } => {
+            let is_dump = matches!(layout, data::Layout::Base { .. });
+            let command = BackupCommand::Made {
+                asked,
+                digest,
+                size: archive_size,
+                is_dump,
+            };
+            Command::Batch(vec![
+                hold(view, &app, digest, size)?,
+                DirectoryCommand::AddBackup { command, layout }.on(&app),
+            ])
+        }
+        Report::WalArchived {
+            app,
+            directory,
+            batch,
+            size,
+        } => Command::Batch(vec![
+            hold(view, &app, batch.digest, size)?,
+            DirectoryCommand::ArchiveWal { directory, batch }.on(&app),
+        ]),
         Report::BackupTaken {
             app,
             requested: asked,
@@ -151,19 +182,13 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             size,
             is_dump,
         } => {
-            let hold = files::Command::Hold {
-                holder: data::holder(&app, digest),
-                digest,
-                size,
-                quota: files_quota(view)?,
-            };
             let made = BackupCommand::Made {
                 asked,
                 digest,
                 size,
                 is_dump,
             };
-            Command::Batch(vec![Command::Files(hold), backups(app, made)])
+            Command::Batch(vec![hold(view, &app, digest, size)?, backups(app, made)])
         }
         Report::BackupRestored {
             app,
@@ -188,16 +213,11 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
     Ok(vec![command])
 }
 
-/// The periodic cleanup is too slow for frequent backups.
-fn release_expired_backups(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fault> {
-    let kept = data::backups(view, app)?.kept;
-    let holders = files::holders(view, &format!("{}{app}/", data::HOLDERS))?;
-    Ok(holders
-        .into_iter()
-        .filter(|holder| {
-            kept.iter()
-                .all(|backup| data::holder(app, backup.digest) != *holder)
-        })
-        .map(|holder| Command::Files(files::Command::Release { holder }))
-        .collect())
+fn hold(view: &dyn View, app: &Name, digest: files::Digest, size: u64) -> Result<Command, Fault> {
+    Ok(Command::Files(files::Command::Hold {
+        holder: data::holder(app, digest),
+        digest,
+        size,
+        quota: files_quota(view)?,
+    }))
 }

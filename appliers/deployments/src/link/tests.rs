@@ -15,6 +15,7 @@ async fn a_step_is_assigned_to_one_node_which_can_report_it_once() {
             &bed.context(),
             assignments.clone(),
             batches::start(&bed.context()),
+            bed.files(),
         )
     });
     let app = Name("web".into());

@@ -12,7 +12,7 @@ use onward_statemachine::deployments::data::{
 use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, Millis, NodeId, Revision};
 
-/// How long a failover that has failed waits for its next try, in ms.
+/// How long a failover or a first backup that has failed waits for its next try, in ms.
 const AGAIN_MS: u64 = 60_000;
 /// The maximum time before a failed backup is retried, in ms.
 const RETRY_MS: u64 = 15 * 60_000;
@@ -330,14 +330,18 @@ impl Step<'_, '_> {
         let failed_at = app.backups.failure.as_ref().map(|(at, _)| *at);
         let stored_at = app.backups.kept.last().map(|backup| backup.at);
         let last = stored_at.max(failed_at);
-        // Imported data is backed up immediately.
+        // Imported data is backed up immediately, and so is data whose WAL has no base.
         let imported = app
             .directories
             .last_import
             .as_ref()
             .filter(|it| it.end.outcome == LoadOutcome::Loaded);
-        let covered_at = stored_at.filter(|at| imported.is_none_or(|it| it.at <= *at));
-        let retry_at = failed_at.map(|at| at.plus(every_ms.min(RETRY_MS)));
+        let lacks_base = app.backup.run.is_some()
+            && app.directories.lacks_base_since().is_some()
+            && !app.directories.archives_in_vain(&app.backups);
+        let covered_at = stored_at.filter(|at| !lacks_base && imported.is_none_or(|it| it.at <= *at));
+        let retry_ms = if covered_at.is_some() { RETRY_MS } else { AGAIN_MS };
+        let retry_at = failed_at.map(|at| at.plus(every_ms.min(retry_ms)));
         let due = covered_at.map(|at| at.plus(every_ms)).max(retry_at);
         if self.is_being_set_up() || !self.is_due(due.unwrap_or_default()) {
             return None;

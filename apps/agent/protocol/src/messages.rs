@@ -133,6 +133,8 @@ pub enum Request {
         apps: Option<Vec<Name>>,
         is_linearizable: bool,
     },
+    /// From feature level 12 on.
+    TaskFiles(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -13,6 +13,7 @@ use flate2::write::GzEncoder;
 use nix::fcntl::OFlag;
 use nix::sys::statvfs::fstatvfs;
 use std::collections::BTreeSet;
+use std::error::Error;
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
@@ -31,11 +32,58 @@ const LATER_MAX: usize = 200_000;
 /// The deadline for packing or unpacking a backup.
 const TIMEOUT: Duration = Duration::from_secs(12 * 3600);
 
-type Archive<'a> = Builder<GzEncoder<BufWriter<Sparing<'a>>>>;
 /// Checks the size of a growing archive; the error says which limit it exceeds.
 type SizeCheck<'a> = &'a dyn Fn(u64) -> Result<(), String>;
 
-/// Packs a folder, or `only` one entry of it. The app stands still until what `freeze` returns is dropped.
+/// Receives the entries of a tar archive.
+pub trait Sink {
+    /// Starts an archive, and discards any earlier entries.
+    fn begin(&mut self) -> io::Result<()>;
+
+    /// Adds an entry from an earlier archive, if it has not changed since.
+    fn reuse(&mut self, _path: &Path, _about: &Metadata) -> io::Result<bool> {
+        Ok(false)
+    }
+
+    /// `content` includes the padding.
+    fn append(
+        &mut self,
+        path: &Path,
+        about: &Metadata,
+        headers: Vec<u8>,
+        content: &mut dyn Read,
+    ) -> io::Result<()>;
+}
+
+/// An archive in one file.
+struct Whole<'a> {
+    path: &'a Path,
+    check_size: SizeCheck<'a>,
+    file: Option<GzEncoder<BufWriter<Sparing<'a>>>>,
+}
+
+impl Sink for Whole<'_> {
+    fn begin(&mut self) -> io::Result<()> {
+        // An encoder writes when it is dropped.
+        self.file = None;
+        let file = Sparing {
+            file: File::create(self.path)?,
+            check_size: self.check_size,
+        };
+        self.file = Some(GzEncoder::new(
+            BufWriter::with_capacity(1 << 20, file),
+            Compression::fast(),
+        ));
+        Ok(())
+    }
+
+    fn append(&mut self, _: &Path, _: &Metadata, headers: Vec<u8>, content: &mut dyn Read) -> io::Result<()> {
+        let file = self.file.as_mut().expect("the archive has begun");
+        io::copy(&mut headers.chain(content), file).map(drop)
+    }
+}
+
+/// As [`copy`], into one gzip-compressed file.
 pub fn pack<T>(
     folder: &Path,
     only: Option<&str>,
@@ -43,16 +91,29 @@ pub fn pack<T>(
     check_size: SizeCheck<'_>,
     freeze: impl Fn() -> io::Result<T>,
 ) -> io::Result<()> {
+    let mut whole = Whole {
+        path: to,
+        check_size,
+        file: None,
+    };
+    copy(folder, only, &mut whole, freeze)?;
+    Builder::new(whole.file.expect("the archive has begun"))
+        .into_inner()?
+        .finish()?
+        .flush()
+}
+
+/// Archives a directory, or `only` one entry of it. The app is paused until the result of `freeze` is dropped.
+pub fn copy<T>(
+    folder: &Path,
+    only: Option<&str>,
+    sink: &mut dyn Sink,
+    freeze: impl Fn() -> io::Result<T>,
+) -> io::Result<()> {
     let mut changing = BTreeSet::new();
     let deadline = Instant::now() + TIMEOUT;
     for tries in 1..=TRIES {
-        let file = Sparing {
-            file: File::create(to)?,
-            check_size,
-            deadline,
-        };
-        let file = BufWriter::with_capacity(1 << 20, file);
-        let mut archive = Builder::new(GzEncoder::new(file, Compression::fast()));
+        sink.begin()?;
         let mut later = Vec::new();
         let frozen = freeze()?;
         walk(
@@ -60,11 +121,14 @@ pub fn pack<T>(
             Path::new(""),
             only.map(OsStr::new),
             &mut |path, place, about| {
+                if sink.reuse(path, about)? {
+                    return Ok(());
+                }
                 let is_old = about.modified()?.elapsed().is_ok_and(|age| age > LATELY);
                 let may_wait = tries < TRIES && later.len() < LATER_MAX;
                 match about.is_file() && is_old && may_wait && !changing.contains(path) {
                     true => later.push((path.to_owned(), about.clone())),
-                    false if append(&mut archive, path, place, about)? => {}
+                    false if append(sink, path, place, about, deadline)? => {}
                     false => {
                         return Err(io::Error::other(
                             "the file changed during the backup, even though the app was paused",
@@ -77,21 +141,13 @@ pub fn pack<T>(
         drop(frozen);
         let before = changing.len();
         for (path, about) in later {
-            match append(&mut archive, &path, &folder.join(&path), &about) {
-                Ok(true) => {}
-                // Another try would hit the same limit, with the app stopped.
-                Err(error)
-                    if matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::TimedOut) =>
-                {
-                    return Err(error);
-                }
-                Ok(false) | Err(_) => {
-                    changing.insert(path);
-                }
+            let place = folder.join(&path);
+            if open(&place).is_err() || !append(sink, &path, &place, &about, deadline)? {
+                changing.insert(path);
             }
         }
         if changing.len() == before {
-            return archive.into_inner()?.finish()?.flush();
+            return Ok(());
         }
     }
     unreachable!("the last attempt never defers files")
@@ -100,20 +156,20 @@ pub fn pack<T>(
 /// Unpacks an archive into a new folder, with the owners of its files where this process may give them away.
 ///
 /// An archive that a user uploaded can specify any owner, so it loses its set-user-ID and set-group-ID bits.
-pub fn unpack(archive: &Path, folder: &Path, is_uploaded: bool) -> io::Result<()> {
+pub fn unpack<R: Read>(open: impl Fn() -> io::Result<R>, folder: &Path, is_uploaded: bool) -> io::Result<()> {
     let unpack = |with_owners: bool| {
         if folder.exists() {
             fs::remove_dir_all(folder)?;
         }
         fs::create_dir_all(folder)?;
-        let reader = DiskGuard::new(GzDecoder::new(File::open(archive)?), folder, TIMEOUT);
+        let reader = DiskGuard::new(GzDecoder::new(open()?), folder, TIMEOUT);
         let mut archive = tar::Archive::new(reader);
         archive.set_preserve_permissions(true);
         if is_uploaded {
             archive.set_mask(0o6000);
         }
         archive.set_preserve_ownerships(with_owners);
-        archive.unpack(folder)?;
+        archive.unpack(folder).map_err(|error| with_cause(&error))?;
         // The checksum is at the very end, after the padding of the tar format.
         io::copy(&mut archive.into_inner(), &mut io::sink()).map(drop)
     };
@@ -122,6 +178,15 @@ pub fn unpack(archive: &Path, folder: &Path, is_uploaded: bool) -> io::Result<()
         unpacked => unpacked?,
     }
     Ok(nix::unistd::syncfs(File::open(folder)?)?)
+}
+
+/// The errors of `tar` name only the file.
+fn with_cause(error: &io::Error) -> io::Error {
+    let cause = std::iter::successors(error.source(), |&cause| cause.source()).last();
+    io::Error::new(
+        error.kind(),
+        cause.map_or(error.to_string(), |cause| format!("{error}: {cause}")),
+    )
 }
 
 /// Copies one file of an archive.
@@ -136,7 +201,7 @@ pub fn extract(archive: &Path, name: &Path, to: &mut File) -> io::Result<()> {
     Err(io::Error::other(format!("the archive has no {}", name.display())))
 }
 
-fn open(path: &Path) -> io::Result<File> {
+pub(crate) fn open(path: &Path) -> io::Result<File> {
     let flags = OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
     OpenOptions::new()
         .read(true)
@@ -173,31 +238,59 @@ fn walk(
 }
 
 /// Adds an entry, and returns whether it was as `about` describes it all the while.
-fn append(archive: &mut Archive<'_>, path: &Path, place: &Path, about: &Metadata) -> io::Result<bool> {
+fn append(
+    sink: &mut dyn Sink,
+    path: &Path,
+    place: &Path,
+    about: &Metadata,
+    deadline: Instant,
+) -> io::Result<bool> {
     let mut header = Header::new_gnu();
     header.set_metadata(about);
+    let mut builder = Builder::new(Vec::new());
     if about.is_symlink() {
-        return archive
-            .append_link(&mut header, path, fs::read_link(place)?)
-            .map(|()| true);
+        builder.append_link(&mut header, path, fs::read_link(place)?)?;
+    } else {
+        builder.append_data(&mut header, path, io::empty())?;
     }
-    if about.is_dir() {
-        return archive.append_data(&mut header, path, io::empty()).map(|()| true);
+    let headers = std::mem::take(builder.get_mut());
+    if !about.is_file() {
+        return sink.append(path, about, headers, &mut io::empty()).map(|()| true);
     }
     let file = open(place)?;
     let mark = |it: &Metadata| (it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec());
     if mark(&file.metadata()?) != mark(about) {
         return Ok(false);
     }
-    archive.append_data(&mut header, path, (&file).take(about.len()))?;
+    let padding = io::repeat(0).take(about.len().next_multiple_of(512) - about.len());
+    sink.append(
+        path,
+        about,
+        headers,
+        &mut Timed(&file, deadline).take(about.len()).chain(padding),
+    )?;
     Ok(mark(&file.metadata()?) == mark(about))
 }
 
-/// A file that stops growing at a quota, at a deadline, and before the disk of the node is too full for a copy of it.
+/// A file that can be read until a deadline.
+struct Timed<'a>(&'a File, Instant);
+
+impl Read for Timed<'_> {
+    fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
+        if Instant::now() > self.1 {
+            return Err(io::Error::new(
+                io::ErrorKind::TimedOut,
+                "creating the archive timed out after 12 hours",
+            ));
+        }
+        self.0.read(to)
+    }
+}
+
+/// A file that stops growing at a quota, and before the disk of the node is too full for a copy of it.
 struct Sparing<'a> {
     file: File,
     check_size: SizeCheck<'a>,
-    deadline: Instant,
 }
 
 impl Write for Sparing<'_> {
@@ -205,12 +298,6 @@ impl Write for Sparing<'_> {
         let (disk, size) = (fstatvfs(&self.file)?, self.file.metadata()?.len());
         (self.check_size)(size + bytes.len() as u64)
             .map_err(|why| io::Error::new(io::ErrorKind::StorageFull, why))?;
-        if Instant::now() > self.deadline {
-            return Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                "creating the archive timed out after 12 hours",
-            ));
-        }
         if size > 0 && disk.blocks_available() * disk.fragment_size() < size + RESERVE_BYTES {
             let why =
                 "not enough disk space on the node: a backup requires twice the archive size plus 1 GiB";
@@ -259,7 +346,7 @@ mod tests {
         };
         work();
         pack(&data, None, &archive, &|_| Ok(()), || Ok(Thaw(work))).unwrap();
-        unpack(&archive, &back, false).unwrap();
+        unpack(|| File::open(&archive), &back, false).unwrap();
         assert_eq!(
             ["index", "old"].map(|name| fs::read(back.join(name)).unwrap()),
             [b"xx"; 2]
@@ -267,7 +354,7 @@ mod tests {
         assert!(back.join("empty").is_dir() && back.join("link").is_symlink());
 
         pack(&data, Some("empty"), &archive, &|_| Ok(()), || Ok(())).unwrap();
-        unpack(&archive, &back, false).unwrap();
+        unpack(|| File::open(&archive), &back, false).unwrap();
         assert_eq!(fs::read_dir(&back).unwrap().count(), 1);
 
         let error = pack(

@@ -3,6 +3,7 @@
 mod sync;
 mod usage;
 
+pub(crate) use sync::in_place;
 pub use usage::DataUsage;
 
 use crate::platform::Platform;
@@ -15,7 +16,7 @@ use onward_statemachine::deployments::data::{self, Problem};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use sync::{LastSeen, Synced, in_place, is_superseded};
+use sync::{LastSeen, Synced, is_superseded};
 use uuid::Uuid;
 
 pub(crate) struct AppData {

@@ -246,7 +246,7 @@ impl AppData {
     }
 }
 
-pub(super) fn in_place(directories: &[LocalDirectory]) -> Option<&LocalDirectory> {
+pub(crate) fn in_place(directories: &[LocalDirectory]) -> Option<&LocalDirectory> {
     directories.iter().find(|it| it.kind == Kind::InPlace)
 }
 

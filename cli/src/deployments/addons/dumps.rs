@@ -3,19 +3,17 @@
 use super::{Target, hook};
 use crate::deployments::declare::is_too_old;
 use crate::deployments::reason::with_quoted;
-use crate::deployments::{backup_files, backups, exec};
+use crate::deployments::{backup_files, backups, exec, replica};
 use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for, size};
 use clap::Args;
-use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};
+use onward_api_client::client::{CommandOutput, WhichInstance};
 use onward_api_client::wire::app_data::LoadDump;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
-use tokio::io::AsyncReadExt;
 
-const CHUNK_BYTES: usize = 16 << 10;
 /// Stores standard input in the replica and prints its path. An earlier upload that was never loaded is deleted.
 const UPLOAD: &str = r#"prefix=${TMPDIR:-/tmp}/onward-import
 rm -f "$prefix".*
@@ -219,9 +217,11 @@ async fn restore(
 ) -> Result<u64> {
     let service = target.running_service_app(session).await?;
     session.output.message(&format!("importing into {target}"));
-    let (path, bytes) = upload(session, &service, source).await.map_err(|failure| {
-        Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed"))
-    })?;
+    let (path, bytes) = replica::run(session, &service, &["/bin/sh", "-c", UPLOAD], Some(source))
+        .await
+        .map_err(|failure| {
+            Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed"))
+        })?;
     let mut dump = LoadDump::default();
     (dump.path, dump.no_backup) = (path, options.no_backup);
     let requested = match session.client.app_data_load(&service, &dump).await {
@@ -269,7 +269,7 @@ async fn restore(
 /// For a cluster below feature level 12.
 async fn load_directly(session: &mut Session<'_>, service: &str, dump: LoadDump) -> Result {
     if !dump.no_backup {
-        backups::take(session, service).await?;
+        backups::take(session, service, false).await?;
     }
     let words = [
         "/bin/sh",
@@ -279,45 +279,4 @@ async fn load_directly(session: &mut Session<'_>, service: &str, dump: LoadDump)
         &dump.path,
     ];
     exec::attach(session, service, words.map(str::to_owned).to_vec(), true).await
-}
-
-/// Copies a dump into the replica of a service app, and returns its path and size.
-async fn upload(session: &mut Session<'_>, service: &str, source: File) -> Result<(String, u64)> {
-    let words = ["/bin/sh", "-c", UPLOAD].map(str::to_owned).to_vec();
-    let which = WhichInstance::default();
-    let (mut input, mut command) = session.client.app_exec(service, &which, words, None).await?;
-    let sending = async {
-        let sent = send(source, &mut input).await;
-        sent.map_err(|error| Failure::Refused(error.to_string()))
-    };
-    let receiving = async {
-        let mut path = Vec::new();
-        loop {
-            match command.next().await? {
-                CommandOutput::Output(chunk) => path.extend(chunk),
-                CommandOutput::Errors(chunk) => session.output.error_bytes(&chunk),
-                CommandOutput::Exited(0) => return Ok(String::from_utf8_lossy(&path).into_owned()),
-                CommandOutput::Exited(_) => {
-                    return Err(Failure::Refused("the add-on's node cannot store it".to_owned()));
-                }
-            }
-        }
-    };
-    tokio::try_join!(receiving, sending)
-}
-
-/// Sends a file as a command's input, and returns its size.
-async fn send(source: File, input: &mut CommandInput) -> io::Result<u64> {
-    let mut source = tokio::fs::File::from_std(source);
-    let mut buffer = vec![0; CHUNK_BYTES];
-    let mut bytes = 0;
-    while let count @ 1.. = source.read(&mut buffer).await? {
-        input
-            .write(buffer[..count].to_vec())
-            .await
-            .map_err(io::Error::other)?;
-        bytes += count as u64;
-    }
-    input.end().await.map_err(io::Error::other)?;
-    Ok(bytes)
 }

@@ -55,13 +55,13 @@ pub struct Remove {
 }
 
 #[derive(Debug, Args)]
-struct Waiting {
+pub(super) struct Waiting {
     /// Return as soon as the cluster has accepted the request
     #[arg(long)]
-    no_wait: bool,
+    pub(super) no_wait: bool,
     /// How long to wait for the result; after this time, the work continues in the background
     #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]
-    wait: Duration,
+    pub(super) wait: Duration,
 }
 
 pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
@@ -300,7 +300,7 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
 }
 
 /// Prints an add-on's progress until it is ready, has failed or no longer exists.
-async fn settle(
+pub(super) async fn settle(
     session: &mut Session<'_>,
     target: &Target,
     revision: u64,

@@ -3,6 +3,8 @@
 mod dumps;
 mod lifecycle;
 mod options;
+mod restore;
+mod upgrade;
 
 use super::logs::{self, LogOptions};
 use super::reason::brief;
@@ -70,9 +72,26 @@ commands! {
         /// Test a backup by restoring it into a scratch server
         #[command(after_help = examples!["addon verify shop postgres", "addon verify shop postgres 12"])]
         Verify(Verify) => verify,
-        /// Restore an add-on's data from a backup
-        #[command(after_help = examples!["addon restore shop postgres", "addon restore shop postgres 12 --node 3", "addon restore shop postgres --undo"])]
-        Restore(Restore) => restore,
+        /// Restore an add-on's data from a backup, or recover PostgreSQL to a point in time
+        #[command(after_help = examples![
+            "addon restore shop postgres",
+            "addon restore shop postgres 12 --node 3",
+            "addon restore shop postgres --to 15m",
+            "addon restore shop postgres --to 2026-01-31T14:30:00Z --into shop-stage",
+            "addon restore shop postgres --undo",
+        ])]
+        Restore(restore::Restore) => restore::restore,
+        /// Move PostgreSQL to another major version
+        ///
+        /// The app cannot connect meanwhile. If the new version does not work, the old one continues. The old data is kept
+        /// until you delete it.
+        #[command(after_help = examples![
+            "addon upgrade shop postgres 18",
+            "addon upgrade shop postgres 18 --image pgvector/pgvector:pg18",
+            "addon upgrade shop postgres 17 --use-old-data",
+            "addon upgrade shop postgres 17 --delete-old-data",
+        ])]
+        Upgrade(upgrade::Upgrade) => upgrade::upgrade,
         /// Print the logs of an add-on's server
         #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
         Logs(Logs) => print_logs,
@@ -115,15 +134,6 @@ pub struct Verify {
     target: Target,
     /// The backup number [default: the one that `addon restore` would choose]
     backup: Option<u64>,
-}
-
-/// Arguments of `addon restore`.
-#[derive(Debug, Args)]
-pub struct Restore {
-    #[command(flatten)]
-    target: Target,
-    #[command(flatten)]
-    options: backups::RestoreOptions,
 }
 
 /// Arguments of `addon logs`.
@@ -271,7 +281,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 "VERIFIED",
                 "REASON",
             ],
-            &["HEALTH", "SERVICE APP", "VARIABLES", "OPTIONS"],
+            &["HEALTH", "SERVICE APP", "VARIABLES", "OPTIONS", "RECOVERABLE"],
         );
         for addon in &listed.value.addons {
             let (text, tone) = state(addon);
@@ -295,6 +305,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::maybe(addon.service_app.as_ref()),
                 Cell::from(addon.variables.join(",")),
                 Cell::from(options::describe(&addon.options)),
+                Cell::maybe(addon.recoverable.as_ref().map(backups::describe_period)),
             ]);
         }
         table
@@ -309,7 +320,7 @@ async fn shell(session: &mut Session<'_>, shell: Shell) -> Result {
 
 async fn back_up(session: &mut Session<'_>, target: Target) -> Result {
     let app = target.service_app(&session.client).await?;
-    backups::back_up(session, backups::Which { app }).await
+    backups::back_up(session, backups::BackUp { app, full: false }).await
 }
 
 async fn list_backups(session: &mut Session<'_>, target: Target) -> Result {
@@ -320,14 +331,6 @@ async fn list_backups(session: &mut Session<'_>, target: Target) -> Result {
 async fn verify(session: &mut Session<'_>, Verify { target, backup }: Verify) -> Result {
     let app = target.running_service_app(session).await?;
     backups::verify(session, &app, backup).await
-}
-
-async fn restore(session: &mut Session<'_>, Restore { target, options }: Restore) -> Result {
-    let app = target.service_app(&session.client).await?;
-    session
-        .output
-        .message(&format!("{target} runs as app {}", printable(&app)));
-    backups::restore_own(session, app, options).await
 }
 
 async fn print_logs(session: &mut Session<'_>, Logs { target, options }: Logs) -> Result {

@@ -26,6 +26,9 @@ pub(super) struct OptionFlags {
     /// A server setting, such as max_connections=200 or maxmemory-policy=allkeys-lru; repeatable
     #[arg(long = "setting", value_name = "NAME=VALUE", value_parser = pair)]
     settings: Vec<(String, String)>,
+    /// How many days back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7]
+    #[arg(long, value_name = "DAYS")]
+    recovery_days: Option<u32>,
     /// Reset a setting or `memory`, or stop creating an extension; repeatable
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
@@ -52,6 +55,7 @@ impl OptionFlags {
         options.image = self.image.or(options.image);
         options.locale = self.locale.or(options.locale);
         options.memory_mib = self.memory.or(options.memory_mib);
+        options.recovery_days = self.recovery_days.or(options.recovery_days);
         options.extensions.extend(self.extensions);
         Ok(Some(options))
     }
@@ -60,11 +64,13 @@ impl OptionFlags {
 /// The options in one line.
 pub(super) fn describe(options: &AddonOptions) -> String {
     let memory = options.memory_mib.map(|mib| mib.to_string());
+    let days = options.recovery_days.map(|days| days.to_string());
     let single = [
         ("version", &options.version),
         ("image", &options.image),
         ("locale", &options.locale),
         ("memory", &memory),
+        ("recovery-days", &days),
     ];
     let pairs = single
         .into_iter()

@@ -1,8 +1,8 @@
 //! Add-ons, for clients.
 
-use crate::endpoints::{ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE};
+use crate::endpoints::{ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE, ADDON_UPGRADE};
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::{AddonOptions, Addons};
+use crate::wire::addons::{AddonOptions, Addons, UpgradeAddon};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
@@ -31,6 +31,12 @@ impl Client {
     ) -> Done {
         let call = ADDON_CONFIGURE.with(&[&app, &addon])?.json(options);
         self.call(call.maybe("deploy", deploy.then_some("true"))).await
+    }
+
+    /// Starts to change the major version of an add-on's server.
+    pub async fn addon_upgrade(&self, app: &str, addon: &str, upgrade: &UpgradeAddon) -> Done {
+        self.call(ADDON_UPGRADE.with(&[&app, &addon])?.json(upgrade))
+            .await
     }
 
     /// Deletes an add-on with its data and backups. With `abandon`, the add-on's server is not contacted.

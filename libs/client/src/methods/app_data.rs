@@ -4,11 +4,11 @@ use super::files::Download;
 use crate::endpoints::{
     APP_BACK_UP, APP_BACKUP_DELETE, APP_BACKUP_GET, APP_BACKUP_IMPORT, APP_BACKUP_VERIFY, APP_BACKUPS,
     APP_DATA_ACKNOWLEDGE, APP_DATA_COPIES, APP_DATA_COPY_DELETE, APP_DATA_COPY_USE, APP_DATA_GIVE_UP,
-    APP_DATA_LOAD, APP_DATA_MOVE, APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE, CLUSTER_REPLACE,
-    NODE_DATA, NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
+    APP_DATA_LOAD, APP_DATA_MOVE, APP_DATA_RECOVER, APP_DATA_RESTORE, APP_DATA_UNDO, CLUSTER_REMOVE,
+    CLUSTER_REPLACE, NODE_DATA, NODE_EVACUATE, NODE_REMOVE, STANDBY_ACTIVATE,
 };
 use crate::transport::{Answer, Call, Client, Done, Error};
-use crate::wire::app_data::{Backups, Copies, Import, LoadDump, Move, NodeData, Restore};
+use crate::wire::app_data::{Backups, Copies, Import, LoadDump, Move, NodeData, Recover, Restore};
 use crate::wire::members::{AdmittedMember, NewMember};
 use crate::wire::standby::Activate;
 
@@ -110,12 +110,39 @@ impl Client {
         self.call(APP_BACK_UP.with(&[&app])?).await
     }
 
+    /// As [`Client::app_back_up`], but the backup shares no data with earlier ones.
+    pub async fn app_back_up_in_full(&self, app: &str) -> Done {
+        self.call(APP_BACK_UP.with(&[&app])?.query("full", "true")).await
+    }
+
     /// Starts to download a backup of an app's data, as a gzip-compressed tar archive.
     pub async fn app_backup_get(&self, app: &str, number: u64) -> Result<Download, Error> {
         self.only_now()?;
         let path = APP_BACKUP_GET.path_with(&[&app, &number])?;
         let call = self.fresh(Call::get(&*path));
-        self.download(path, call).await
+        self.download(call).await
+    }
+
+    /// As [`Client::app_backup_get`], but does not wait for the server to compute the digest of an incremental backup. With
+    /// `file`, the archive may lack all other files.
+    pub async fn app_backup_stream(
+        &self,
+        app: &str,
+        number: u64,
+        file: Option<&str>,
+    ) -> Result<Download, Error> {
+        self.only_now()?;
+        let path = APP_BACKUP_GET.path_with(&[&app, &number])?;
+        let call = self
+            .fresh(Call::get(&*path))
+            .query("digest", "false")
+            .maybe("path", file);
+        self.download(call).await
+    }
+
+    /// Starts to recover the data of an add-on's service app to a time.
+    pub async fn app_data_recover(&self, app: &str, recover: &Recover) -> Done {
+        self.call(APP_DATA_RECOVER.with(&[&app])?.json(recover)).await
     }
 
     /// Adds a backup from another app or from the file store to an app's backups, and starts to restore it.

@@ -201,26 +201,27 @@ impl Client {
     pub async fn file_get(&self, name: &str) -> Result<Download, Error> {
         let path = path(name)?;
         let call = self.fresh(Call::get(&*path)).maybe("at", self.as_of_revision());
-        self.download(path, call).await
+        self.download(call).await
     }
 
     /// Begins to read the content of a file by its digest, to keep it with the backup of a revision.
     pub async fn backup_file(&self, digest: &str, revision: u64) -> Result<Download, Error> {
         let path = CLUSTER_BACKUP_FILE.path_with(&[&digest])?;
-        let present = self.download(path.clone(), self.fresh(Call::get(&*path))).await;
+        let present = self.download(self.fresh(Call::get(&*path))).await;
         match present {
             // Removed just now: the content is kept for a while.
             Err(error) if error.is_not_found() => {
                 let then = self.clone().as_of(Some(revision));
                 let call = self.fresh(Call::get(&*path)).maybe("at", Some(revision));
-                then.download(path, call).await
+                then.download(call).await
             }
             present => present,
         }
     }
 
-    pub(crate) async fn download(&self, path: String, call: Call) -> Result<Download, Error> {
-        let (index, response) = self.open(&call.long()).await?;
+    pub(crate) async fn download(&self, call: Call) -> Result<Download, Error> {
+        let call = call.long();
+        let (index, response) = self.open(&call).await?;
         let unreadable = |reason: &str| Error::Unreadable {
             server: self.server(index),
             reason: reason.to_owned(),
@@ -233,10 +234,13 @@ impl Client {
         let digest = Digest::parse(tag.trim_matches('"'));
         let size = response.headers().get(header::CONTENT_LENGTH);
         let size = size.and_then(|size| size.to_str().ok()?.parse().ok());
+        if digest.is_none() && !tag.starts_with("\"chunks-") {
+            return Err(unreadable("missing file digest"));
+        }
         Ok(Download {
             client: self.clone(),
-            path,
-            digest: digest.ok_or_else(|| unreadable("missing file digest"))?,
+            call,
+            digest,
             tag,
             size: size.ok_or_else(|| unreadable("missing file size"))?,
             received: 0,
@@ -249,8 +253,9 @@ impl Client {
 /// A file that is being received.
 pub struct Download {
     client: Client,
-    path: String,
-    digest: Digest,
+    call: Call,
+    /// `None` if the server checks each chunk instead.
+    digest: Option<Digest>,
     tag: String,
     size: u64,
     received: u64,
@@ -269,9 +274,11 @@ impl Download {
         self.received
     }
 
-    /// The SHA-256 of the file, in hexadecimal digits.
+    /// The SHA-256 of the file, in hexadecimal digits. That of a streamed backup is known only at its end.
     pub fn digest(&self) -> String {
-        self.digest.to_string()
+        self.digest
+            .unwrap_or_else(|| Digest(self.hash.clone().finalize().into()))
+            .to_string()
     }
 
     /// The next bytes; `None` at the end, once the received content is verified.
@@ -296,13 +303,13 @@ impl Download {
             self.resume().await?;
         }
         let found = Digest(self.hash.clone().finalize().into());
-        match found == self.digest {
+        match self.digest.is_none_or(|digest| digest == found) {
             true => Ok(None),
             false => Err(Error::Unreadable {
                 server: self.client.server(0),
                 reason: format!(
                     "digest mismatch in the downloaded file: got {found}, expected {}",
-                    self.digest
+                    self.digest()
                 ),
             }),
         }
@@ -311,10 +318,8 @@ impl Download {
     /// Requests the remaining bytes.
     async fn resume(&mut self) -> Result<(), Error> {
         let call = self
-            .client
-            .fresh(Call::get(&*self.path))
-            .long()
-            .maybe("at", self.client.as_of_revision())
+            .call
+            .clone()
             .header(header::RANGE, format!("bytes={}-", self.received))
             .header(header::IF_RANGE, &*self.tag);
         let (_, response) = self.client.open(&call).await?;

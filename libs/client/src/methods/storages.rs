@@ -95,7 +95,7 @@ impl Client {
     pub async fn storage_blob_get(&self, name: &str, (oid, tid): (u64, u64)) -> Result<Download, Error> {
         let path = STORAGE_BLOB_GET.path_with(&[&name, &hex_id(oid), &hex_id(tid)])?;
         let call = self.fresh(Call::get(&*path));
-        self.download(path, call).await
+        self.download(call).await
     }
 
     /// Sends a whole file, retrying until a server accepts it.

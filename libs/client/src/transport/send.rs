@@ -17,6 +17,7 @@ use uuid::Uuid;
 const ATTEMPT_MAX: Duration = Duration::from_secs(12);
 
 /// A request, ready to be sent any number of times.
+#[derive(Clone)]
 pub(crate) struct Call {
     method: Method,
     path: String,

@@ -59,6 +59,23 @@ pub struct Addon {
     /// When the newest backup that is known to restore was tested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verified_at: Option<Time>,
+    /// The latest period within which the database can be recovered to any time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recoverable: Option<super::app_data::RecoverablePeriod>,
+}
+
+/// Changes the major version of a managed PostgreSQL server. The data of the present version is kept.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct UpgradeAddon {
+    /// The major version, such as `17`.
+    pub version: String,
+    /// The new container image. Required if the add-on does not run the default image.
+    pub image: Option<String>,
+    /// Whether to return to the data that an earlier upgrade has kept of this version, instead of converting the present data.
+    #[serde(default)]
+    pub use_old_data: bool,
 }
 
 /// The options of an add-on. Changing them restarts a managed server.
@@ -66,7 +83,7 @@ pub struct Addon {
 #[serde(deny_unknown_fields, default)]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct AddonOptions {
-    /// The server's release series, such as `17`. Fixed once the database exists.
+    /// The server's release series, such as `17`. Only an upgrade changes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
     /// The container image of the server, or of the client programs for an external server.
@@ -84,6 +101,9 @@ pub struct AddonOptions {
     /// Server settings, such as `max_connections`.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub settings: BTreeMap<String, String>,
+    /// How many days back PostgreSQL can be recovered to any time; 0 turns that off. Default for a new add-on: 7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery_days: Option<u32>,
 }
 
 /// The lifecycle state of an add-on.

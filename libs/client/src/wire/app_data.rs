@@ -57,6 +57,42 @@ pub struct Backups {
     /// The backup that is being verified.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verifying: Option<u64>,
+    /// The periods within which the database can be recovered to any time, oldest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recoverable: Vec<RecoverablePeriod>,
+    /// The time to which a restore without a backup number recovers, if the data is lost and its log is archived.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub default_time: Option<Time>,
+    /// The time to which the current or last restore recovers the database.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovered_to: Option<Time>,
+    /// The space that all backups take in the cluster, in bytes. Incremental backups share most of it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stored_size: Option<u64>,
+}
+
+/// A period that a backup and the archived write-ahead log cover without a gap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct RecoverablePeriod {
+    /// The earliest time.
+    pub from: Time,
+    /// The time of the last archived write.
+    pub until: Time,
+}
+
+/// Replaces the data of an add-on with its state at a time.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = RecoverAppData)]
+pub struct Recover {
+    /// A time within a recoverable period. Default: the last archived write.
+    pub to: Option<Time>,
+    /// The service app whose data to recover. Requires permission to write that app. Default: this app.
+    pub from: Option<String>,
+    /// The ID of the node to restore to. Default: the node that stores the data, or any node if that node is lost.
+    pub node: Option<u64>,
 }
 
 /// A backup of an app's data.

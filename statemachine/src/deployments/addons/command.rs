@@ -1,12 +1,12 @@
 use super::types::*;
-use super::{Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, configuration, query};
+use super::{Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Upgrade, configuration, query};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::DETECTION_FEATURE_LEVEL;
 use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::{REASON_BYTES_MAX, bounded};
+use crate::deployments::{DETECTION_FEATURE_LEVEL, data};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
 
@@ -30,6 +30,13 @@ pub enum Command {
     AddAndDeploy { id: Id },
     /// As [`Command::Add`], with new options. From feature level 12 on.
     Configure { id: Id, options: Box<Options> },
+    /// Change the server's major version. From feature level 12 on.
+    Upgrade {
+        id: Id,
+        version: String,
+        image: Option<String>,
+        upgrade: Upgrade,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,9 +63,10 @@ pub enum Report {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Add { .. } | Command::AddAndDeploy { .. } | Command::Configure { .. } => {
-                DiskEffect::Grows
-            }
+            Command::Add { .. }
+            | Command::AddAndDeploy { .. }
+            | Command::Configure { .. }
+            | Command::Upgrade { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
         }
     }
@@ -67,6 +75,7 @@ impl Properties for Command {
         match self {
             Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
             Command::Configure { .. }
+            | Command::Upgrade { .. }
             | Command::Report {
                 report: Report::OptionsRefused { .. },
                 ..
@@ -82,6 +91,7 @@ impl Needs for Command {
             Command::Add { id }
             | Command::AddAndDeploy { id }
             | Command::Configure { id, .. }
+            | Command::Upgrade { id, .. }
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
@@ -131,6 +141,12 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             events
         }
         Command::Configure { id, options } => configure(view, id, options)?,
+        Command::Upgrade {
+            id,
+            version,
+            image,
+            upgrade,
+        } => change_version(view, id, version, image.clone(), *upgrade)?,
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
@@ -146,7 +162,7 @@ fn add_and_inherit(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
     if query::get(view, id)?.is_none()
         && let Some(parent) = apps::get(view, &id.app)?.and_then(|row| row.spec.delivery.parent)
     {
-        let options = Box::new(
+        let mut options = Box::new(
             configuration(
                 view,
                 &Id {
@@ -156,6 +172,8 @@ fn add_and_inherit(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
             )?
             .applied,
         );
+        // A preview has no scheduled backups, without which its WAL would never expire.
+        options.recovery_days.take_if(|_| parent.branch.is_some());
         if *options != Options::default() {
             events.push(Event::OptionsRequested {
                 id: id.clone(),
@@ -168,6 +186,9 @@ fn add_and_inherit(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
 
 fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, Stop<Refusal>> {
     let requested = add(view, id)?;
+    if configuration(view, id)?.upgrade.is_some() {
+        return refuse(Refusal::Option(OptionError::Busy));
+    }
     if let Err(error) = options.check(query::get(view, id)?.as_ref(), &configuration(view, id)?.applied) {
         return refuse(Refusal::Option(error));
     }
@@ -177,6 +198,46 @@ fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, 
         Event::OptionsRequested {
             id: id.clone(),
             options,
+        },
+    ])
+}
+
+fn change_version(
+    view: &dyn View,
+    id: &Id,
+    version: &str,
+    image: Option<String>,
+    upgrade: Upgrade,
+) -> Result<Vec<Event>, Stop<Refusal>> {
+    let requested = add(view, id)?;
+    let Some(addon) = query::get(view, id)? else {
+        return refuse(Refusal::NotFound { id: id.clone() });
+    };
+    let is_idle = match (addon.state, addon.service) {
+        (State::Ready { .. }, Some(service)) => data::directories(view, &service.app)?.operation.is_none(),
+        _ => false,
+    };
+    if !is_idle {
+        return refuse(Refusal::Option(OptionError::Busy));
+    }
+    let applied = configuration(view, id)?.applied;
+    let options = Box::new(Options {
+        version: Some(version.to_owned()),
+        image: image.or(applied.image.clone()),
+        ..applied
+    });
+    if let Err(error) = options.check(None, &options) {
+        return refuse(Refusal::Option(error));
+    }
+    Ok(vec![
+        requested,
+        Event::OptionsRequested {
+            id: id.clone(),
+            options,
+        },
+        Event::UpgradeRequested {
+            id: id.clone(),
+            upgrade,
         },
     ])
 }

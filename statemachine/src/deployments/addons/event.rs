@@ -43,6 +43,10 @@ pub enum Event {
         id: Id,
         reason: String,
     },
+    UpgradeRequested {
+        id: Id,
+        upgrade: super::Upgrade,
+    },
 }
 
 impl Event {
@@ -56,6 +60,7 @@ impl Event {
             | Event::DeployRequested { id }
             | Event::OptionsRequested { id, .. }
             | Event::OptionsRefused { id, .. }
+            | Event::UpgradeRequested { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -93,7 +98,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     }
     evolve_options(txn, event)?;
     match event {
-        Event::OptionsRequested { .. } | Event::OptionsRefused { .. } => {}
+        Event::OptionsRequested { .. } | Event::OptionsRefused { .. } | Event::UpgradeRequested { .. } => {}
         Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
@@ -126,7 +131,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
 fn evolve_options(txn: &mut Txn<'_>, event: &Event) -> Result<(), Fault> {
     let key = event.id().key();
     let mut row = configuration(txn, event.id())?;
+    row.upgrade = None;
     match (event, row.requested.take()) {
+        (Event::UpgradeRequested { upgrade, .. }, requested) => {
+            row.requested = requested;
+            row.upgrade = Some(*upgrade);
+        }
         (Event::OptionsRequested { options, .. }, _) => {
             row.requested = Some(Options::clone(options));
             row.error = None;

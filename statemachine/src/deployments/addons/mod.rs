@@ -21,7 +21,9 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, Report, check_add, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub use options::{Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, configuration};
+pub use options::{
+    Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, RECOVERY_DAYS, Upgrade, configuration,
+};
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, list, of_app, required, served_by, services};
 pub(crate) use types::TABLES;

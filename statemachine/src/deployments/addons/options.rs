@@ -8,6 +8,9 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub const OPTIONS_FEATURE_LEVEL: u32 = 12;
+/// How far back a new database can be recovered.
+pub const RECOVERY_DAYS: u32 = 7;
+const RECOVERY_DAYS_MAX: u32 = 35;
 const ITEMS_MAX: usize = 32;
 const TEXT_BYTES_MAX: usize = 255;
 const MEMORY_MIB: std::ops::RangeInclusive<u32> = 256..=4 << 20;
@@ -21,12 +24,24 @@ pub struct Options {
     pub extensions: BTreeSet<String>,
     pub memory_mib: Option<u32>,
     pub settings: BTreeMap<String, String>,
+    /// 0 turns point-in-time recovery off.
+    pub recovery_days: Option<u32>,
+}
+
+/// Where a server of another version gets its data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Upgrade {
+    Convert,
+    /// From the directory that an earlier upgrade has kept.
+    UseOldData,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Configuration {
     pub applied: Options,
     pub requested: Option<Options>,
+    /// Set if the request changes the version.
+    pub upgrade: Option<Upgrade>,
     /// Why the last request was dropped.
     pub error: Option<String>,
 }
@@ -40,9 +55,13 @@ pub enum OptionError {
     #[error("invalid memory: {0} MiB (minimum 256 MiB, maximum 4 TiB)")]
     Memory(u32),
     #[error(
-        "the version and the locale are fixed once the database exists; add a database to another app, and fill it with `onward addon copy`"
+        "cannot change the version or the locale of an existing database; use `onward addon upgrade`, or fill a new database with `onward addon copy`"
     )]
     Fixed,
+    #[error("invalid recovery period: {0} days (maximum {RECOVERY_DAYS_MAX})")]
+    RecoveryDays(u32),
+    #[error("the add-on is being created, changed, restored or upgraded; retry when it is ready")]
+    Busy,
 }
 
 impl Configuration {
@@ -65,6 +84,9 @@ impl Options {
         check_texts("setting value", "._-:/,+", self.settings.values())?;
         if let Some(mib) = self.memory_mib.filter(|mib| !MEMORY_MIB.contains(mib)) {
             return Err(OptionError::Memory(mib));
+        }
+        if let Some(days) = self.recovery_days.filter(|days| *days > RECOVERY_DAYS_MAX) {
+            return Err(OptionError::RecoveryDays(days));
         }
         if existing.is_some_and(Addon::has_been_ready)
             && (self.version != applied.version || self.locale != applied.locale)

@@ -35,7 +35,7 @@ pub struct Backups {
     pub failure: Option<(Millis, String)>,
 }
 
-/// A tar archive, compressed by gzip, of a data folder.
+/// A gzip-compressed tar archive of a data directory. See [`Layout`](super::Layout) for what `digest` refers to.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Backup {
     /// From 1.

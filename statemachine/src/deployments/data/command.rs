@@ -77,6 +77,9 @@ impl Needs for Command {
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
             }
             Command::Directories { app, command } if command.is_of_user() => {
+                if let DirectoryCommand::Recover { source, .. } = command {
+                    need(Verb::Write, Kind::App, Objects::named(&source.0));
+                }
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
             }
             Command::Found { .. }
@@ -150,6 +153,14 @@ pub enum Refusal {
         "cannot verify this backup of app `{app}`: only a running add-on can verify backups, and not the file copies that are taken while it is stopped"
     )]
     NotVerifiable { app: Name },
+    #[error(
+        "the archived log of app `{app}` does not cover that time; `onward app backups {app}` shows the recoverable periods"
+    )]
+    NotRecoverable { app: Name },
+    #[error("cannot recover into app `{app}`: it must run a managed add-on of the same type")]
+    OtherKind { app: Name },
+    #[error("a part of the backup of app `{app}` is no longer stored; try again")]
+    PackMissing { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

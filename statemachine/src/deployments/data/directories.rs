@@ -241,6 +241,12 @@ pub struct Directories {
     pub tested_at: Option<Millis>,
     /// A backup that did not restore, until it or a later one does. It may have been deleted.
     pub unrestorable: Option<u64>,
+    /// New backups share no packs with this backup or earlier ones, which may be damaged.
+    pub distrusted_through: u64,
+    /// The archived WAL, oldest first.
+    pub chains: Vec<super::Chain>,
+    /// What the current or last restore replays.
+    pub replay: Option<super::Replay>,
 }
 
 impl Observation {
@@ -327,12 +333,23 @@ impl Directories {
         }
     }
 
+    fn is_lost(&self, data: Option<&Data>) -> bool {
+        data.is_none_or(|data| data.waiting_since.is_some())
+            || self.absence.is_some()
+            || self.problem().is_some()
+    }
+
+    /// The time to which a restore recovers by default. Only lost data is wanted back with its latest writes.
+    pub fn default_time(&self, data: Option<&Data>) -> Option<Millis> {
+        self.latest()
+            .map(|(_, until)| until)
+            .filter(|_| self.is_lost(data) && self.emptied.is_none_or(|it| it.backup == self.last_backup))
+    }
+
     /// The backup that a restore chooses by default. The newest one may be of data that was replaced, and must not stand in
     /// for data that is lost.
     pub fn default_backup(&self, data: Option<&Data>, backups: &Backups) -> Option<u64> {
-        let is_lost = data.is_none_or(|data| data.waiting_since.is_some())
-            || self.absence.is_some()
-            || self.problem().is_some();
+        let is_lost = self.is_lost(data);
         let before_emptied = self.emptied.and_then(|emptied| backups.get(emptied.backup?));
         let is_accepted = |backup: &&Backup| !self.rejected_backups.contains(&backup.number);
         before_emptied

@@ -2,10 +2,11 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
+use super::{BackupCommand, Layout, WalBatch};
 use super::{
     DirectoryEvent, Event, Failure, LoadOutcome, PATH_BYTES_MAX, Refusal, StartFailure, VerifyOutcome,
 };
-use crate::core::{NodeId, Range, Revision, check_label};
+use crate::core::{Millis, NodeId, Range, Revision, check_label};
 use crate::deployments::apps;
 use crate::deployments::instances::bounded;
 use serde::{Deserialize, Serialize};
@@ -97,6 +98,26 @@ pub enum DirectoryCommand {
         outcome: VerifyOutcome,
         details: String,
     },
+    /// As [`BackupCommand::Made`] or [`BackupCommand::Import`].
+    AddBackup {
+        command: BackupCommand,
+        layout: Layout,
+    },
+    /// The WAL in this directory is among the cluster's files.
+    ArchiveWal {
+        directory: Identity,
+        batch: WalBatch,
+    },
+    /// The database stops archiving, or is about to be replaced within its directory.
+    CloseChain,
+    /// As [`BackupCommand::Ask`], for a backup that reads and stores everything again.
+    AskForFullBackup,
+    /// Restore the data that `source` had at a time, by default the latest that is archived.
+    Recover {
+        source: apps::Name,
+        target: Option<Millis>,
+        node: Option<NodeId>,
+    },
 }
 
 impl DirectoryCommand {
@@ -120,6 +141,8 @@ impl DirectoryCommand {
                 | Acknowledge
                 | Import { .. }
                 | Verify { .. }
+                | Recover { .. }
+                | AskForFullBackup
         )
     }
 }
@@ -177,6 +200,26 @@ impl Draft<'_> {
                 self.finish_verification(since, outcome, details);
                 Ok(())
             }
+            DirectoryCommand::AddBackup {
+                ref command,
+                ref layout,
+            } => self.add_backup(command, layout),
+            DirectoryCommand::ArchiveWal { directory, batch } => self.archive_wal(directory, batch),
+            DirectoryCommand::AskForFullBackup => {
+                self.distrust_packs(self.backups.asked.is_some());
+                self.decide_backups(&BackupCommand::Ask)
+            }
+            DirectoryCommand::CloseChain => {
+                if !self.row.chains.is_empty() {
+                    self.record(DirectoryEvent::ChainClosed);
+                }
+                Ok(())
+            }
+            DirectoryCommand::Recover {
+                ref source,
+                target,
+                node,
+            } => self.begin_recovery(source, target, node),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())

@@ -2,7 +2,9 @@
 
 use super::backups::{BACKUPS, backups};
 use super::directories::*;
+use super::stored::PACKS;
 use super::types::get;
+use super::wal::{WAL, delete_others};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
@@ -89,6 +91,21 @@ pub enum DirectoryEvent {
     },
     /// Ends the backup or the restore in progress.
     Failed(super::Failure),
+    PacksAdded {
+        backup: u64,
+        packs: Vec<crate::files::Digest>,
+    },
+    BaseAdded(super::Base),
+    WalArchived(super::WalBatch),
+    /// Later WAL does not continue the archived one.
+    ChainClosed,
+    WalExpired {
+        kept: Vec<super::Chain>,
+    },
+    ReplayPlanned(super::Replay),
+    PacksDistrusted {
+        through: u64,
+    },
 }
 
 pub(super) fn evolve(
@@ -132,6 +149,17 @@ pub(super) fn evolve(
             if restored.is_some_and(|backup| row.undo != Some(Undo::Backup(backup))) {
                 row.undo = None;
             }
+            if matches!(
+                **operation,
+                Operation::Unpack { .. }
+                    | Operation::Switch {
+                        purpose: Purpose::Use,
+                        ..
+                    }
+                    | Operation::Load(_)
+            ) {
+                row.replay = None;
+            }
             row.verifying = None;
             row.is_backup_queued = false;
             row.operation = Some(Operation::clone(operation));
@@ -146,7 +174,25 @@ pub(super) fn evolve(
             super::backups::evolve(txn, ctx, app, &super::BackupEvent::Failed { reason })?;
             row.last_failure = Some(failure.clone());
         }
-        DirectoryEvent::Abandoned => row.operation = None,
+        DirectoryEvent::Abandoned => {
+            row.operation = None;
+            row.replay = None;
+        }
+        DirectoryEvent::PacksAdded { backup, packs } => PACKS.put(txn, &(app.clone(), *backup), packs),
+        DirectoryEvent::BaseAdded(base) => row.open_chain(ctx.revision, ctx.now).bases.push(*base),
+        DirectoryEvent::WalArchived(batch) => {
+            WAL.put(txn, &(app.clone(), ctx.revision.0), batch);
+            let chain = row.open_chain(ctx.revision, ctx.now);
+            chain.last = ctx.revision;
+            chain.until = chain.until.max(batch.until);
+        }
+        DirectoryEvent::PacksDistrusted { through } => row.distrusted_through = *through,
+        DirectoryEvent::ChainClosed => row.close_chain(),
+        DirectoryEvent::WalExpired { kept } => {
+            delete_others(txn, app, kept)?;
+            row.chains.clone_from(kept);
+        }
+        DirectoryEvent::ReplayPlanned(replay) => row.replay = Some(replay.clone()),
         &DirectoryEvent::Committed { undo, failover } => {
             let is_replaced = matches!(
                 row.operation.take(),
@@ -213,6 +259,10 @@ pub(super) fn evolve(
             row.origin = origin;
         }
         &DirectoryEvent::BackupDeleted { backup } => {
+            PACKS.delete(txn, &(app.clone(), backup));
+            for chain in &mut row.chains {
+                chain.bases.retain(|base| base.backup != backup);
+            }
             row.verifications.remove(&backup);
             row.verifying.take_if(|it| it.backup == backup);
             row.final_backups.remove(&backup);
@@ -242,6 +292,8 @@ pub(super) fn evolve(
             row.operation = None;
             row.is_installing = false;
             row.is_leaving = false;
+            // The node has deleted the WAL that it archived after the cluster's backup.
+            row.close_chain();
             row.absence = get(txn, app)?.map(|_| Absence::NotRejoined);
         }
     }

@@ -9,7 +9,8 @@
 //!
 //! Rows outlive their app, as its directories do.
 //!
-//! Owns the `app data`, `app backups` and `app directories` tables. Limits: [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
+//! Owns the `app data`, `app backups`, `app directories`, `backup packs` and `wal batches` tables.
+//! Limits: [`PACKS_MAX`], [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
 
 mod backups;
 mod check;
@@ -25,9 +26,11 @@ mod load;
 mod nodes;
 mod restores;
 mod retention;
+mod stored;
 mod switch;
 mod types;
 mod verification;
+mod wal;
 
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
@@ -46,6 +49,10 @@ pub use nodes::{
     NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
 };
 pub use retention::retained;
+pub use stored::{
+    Layout, PACKS_MAX, TaskFiles, backup_files, packs, release_expired, task_files, with_sizes,
+};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use verification::{Verification, VerifyOutcome, Verifying};
+pub use wal::{Base, Chain, Replay, WalBatch, can_recover_into, plan_replay};

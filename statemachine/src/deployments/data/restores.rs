@@ -3,10 +3,11 @@
 use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
-    Backup, BackupCommand, BackupEvent, DirectoryEvent, Event, Failure, Refusal, UPLOADED, backups,
-    is_external,
+    Backup, BackupCommand, BackupEvent, Base, DirectoryEvent, Event, Failure, Layout, Refusal, UPLOADED,
+    backups, is_external,
 };
 use crate::core::NodeId;
+use crate::files;
 
 impl Draft<'_> {
     pub(super) fn decide_backups(&mut self, command: &BackupCommand) -> Verdict {
@@ -14,11 +15,14 @@ impl Draft<'_> {
             BackupCommand::Restore { backup, .. } if is_external(self.view, &self.app)? => {
                 self.begin_load(backup)
             }
+            BackupCommand::Restore { backup: None, node }
+                if self.row.default_time(self.data.as_ref()).is_some() =>
+            {
+                self.begin_recovery(&self.app.clone(), None, node)
+            }
             BackupCommand::Restore { backup, node } => self.begin_restore(backup, node),
             BackupCommand::Move { node } => self.begin_move(command, node),
-            BackupCommand::Ask | BackupCommand::Import { .. } if self.row.load().is_some() => {
-                self.refuse(|app| Refusal::Busy { app })
-            }
+            BackupCommand::Ask if self.row.load().is_some() => self.refuse(|app| Refusal::Busy { app }),
             BackupCommand::Ask => {
                 let is_queued = !self.decide_as_before(command)?;
                 if is_queued != self.row.is_backup_queued {
@@ -26,7 +30,9 @@ impl Draft<'_> {
                 }
                 Ok(())
             }
-            BackupCommand::Made { .. } | BackupCommand::Import { .. } => self.add_backup(command),
+            BackupCommand::Made { .. } | BackupCommand::Import { .. } => {
+                self.add_backup(command, &Layout::Archive)
+            }
             BackupCommand::Loaded { .. } => self.loaded_in_place(command),
             BackupCommand::Fail { .. } => {
                 let is_prepared = matches!(
@@ -34,7 +40,13 @@ impl Draft<'_> {
                     Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Load(_))
                 );
                 let is_reverting = matches!(self.row.operation, Some(Operation::Revert { .. }));
-                if !is_reverting && self.decide_as_before(command)? && is_prepared {
+                if is_reverting || !self.decide_as_before(command)? {
+                    return Ok(());
+                }
+                self.ask_for_queued();
+                if is_prepared {
+                    // The backup may have failed to unpack because it is damaged.
+                    self.distrust_packs(false);
                     self.reject_upload(self.backups.restoring.as_ref().and_then(|it| it.backup));
                     self.record(DirectoryEvent::Abandoned);
                 }
@@ -104,7 +116,16 @@ impl Draft<'_> {
     }
 
     pub(super) fn fail_over(&mut self, node: NodeId) -> Verdict {
-        let backup = self.row.failover_backup(&self.backups).cloned();
+        // If the WAL did not replay in the last attempt, the backup alone is better than nothing.
+        let has_failed =
+            self.backups.failure.is_some() && matches!(self.row.last_failure, Some(Failure::Reverted(_)));
+        let replay = if has_failed {
+            None
+        } else {
+            super::plan_replay(self.view, &self.app, None)?
+        };
+        let base = replay.as_ref().and_then(|it| self.backups.get(it.backup));
+        let backup = base.or_else(|| self.row.failover_backup(&self.backups)).cloned();
         let (Some(data), Some(backup)) = (self.data.clone(), backup) else {
             return self.refuse(|app| Refusal::BackupNotFound { app });
         };
@@ -123,12 +144,15 @@ impl Draft<'_> {
         let failover = Failover {
             node: data.node,
             backup: backup.number,
-            lost_from: backup.at,
+            lost_from: replay.as_ref().map_or(backup.at, |it| it.until),
             lost_until,
         };
         let is_dump = backup.is_dump;
         let purpose = Purpose::Failover { is_dump, failover };
         self.advance(Operation::Unpack { purpose });
+        if let Some(replay) = replay {
+            self.record(DirectoryEvent::ReplayPlanned(replay));
+        }
         Ok(())
     }
 
@@ -188,7 +212,11 @@ impl Draft<'_> {
         self.record(DirectoryEvent::GenerationEnded);
     }
 
-    fn add_backup(&mut self, command: &BackupCommand) -> Verdict {
+    pub(super) fn add_backup(&mut self, command: &BackupCommand, layout: &Layout) -> Verdict {
+        let is_import = matches!(command, BackupCommand::Import { .. });
+        if is_import && self.row.load().is_some() {
+            return self.refuse(|app| Refusal::Busy { app });
+        }
         let made = backups::decide(self.view, self.ctx, &self.app, command)?
             .events
             .pop();
@@ -204,7 +232,6 @@ impl Draft<'_> {
             self.saved_before_load(backup, load);
             return Ok(());
         }
-        let is_import = matches!(command, BackupCommand::Import { .. });
         // Without a running replica, a node copies the directory, which has at most an old dump.
         if !is_import && !backup.is_dump && is_external(self.view, &self.app)? {
             self.record_failure(Failure::ServiceNotRunning(self.app.clone()));
@@ -219,22 +246,63 @@ impl Draft<'_> {
         if let Some(backup) = if is_import { protected } else { Some(number) } {
             self.record(DirectoryEvent::BackedUp { backup });
         }
-        let mut kept = super::retained(
-            &self.backups,
-            &self.row,
-            &self.declared()?.spec.backup,
-            self.ctx.now,
-        );
+        let row = Directories {
+            chains: self.expire_wal()?,
+            ..self.row.clone()
+        };
+        self.record_layout(number, layout)?;
+        let mut kept = super::retained(&self.backups, &row, &self.declared()?.spec.backup, self.ctx.now);
         kept.extend(protected);
+        // The automatic backup after a restore must not displace the backup that the user may try next.
+        if matches!(layout, Layout::Base { .. })
+            && self.row.last_backup.is_none()
+            && self.row.origin.is_some()
+        {
+            kept.extend(self.backups.kept.iter().map(|backup| backup.number));
+        }
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
         for backup in Vec::from_iter(older.filter(|number| !kept.contains(number))) {
             self.record(DirectoryEvent::BackupDeleted { backup });
         }
-        if self.row.is_backup_queued && !is_import {
+        if !is_import {
+            self.ask_for_queued();
+        }
+        Ok(())
+    }
+
+    fn record_layout(&mut self, backup: u64, layout: &Layout) -> Verdict {
+        match (layout, self.backups.asked) {
+            (&Layout::Base { from }, Some(requested)) => self.record(DirectoryEvent::BaseAdded(Base {
+                backup,
+                requested,
+                from,
+            })),
+            (Layout::Incremental { packs }, _) => {
+                for pack in packs {
+                    if files::held(self.view, &super::holder(&self.app, *pack))?.is_empty() {
+                        return self.refuse(|app| Refusal::PackMissing { app });
+                    }
+                }
+                self.record(DirectoryEvent::PacksAdded {
+                    backup,
+                    packs: packs.clone(),
+                });
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    pub(super) fn distrust_packs(&mut self, includes_next: bool) {
+        let through = self.backups.kept.last().map_or(0, |it| it.number) + u64::from(includes_next);
+        self.record(DirectoryEvent::PacksDistrusted { through });
+    }
+
+    fn ask_for_queued(&mut self) {
+        if self.row.is_backup_queued {
             self.record(DirectoryEvent::BackupQueued(false));
             self.record_backups(BackupEvent::Asked);
         }
-        Ok(())
     }
 
     /// The app is being deleted with its backups. Its directories stay.
@@ -250,6 +318,13 @@ impl Draft<'_> {
         }
         for backup in Vec::from_iter(self.backups.kept.iter().map(|backup| backup.number)) {
             self.record(DirectoryEvent::BackupDeleted { backup });
+        }
+        // A new app of this name numbers its backups from 1.
+        if self.row.distrusted_through > 0 {
+            self.record(DirectoryEvent::PacksDistrusted { through: 0 });
+        }
+        if !self.row.chains.is_empty() {
+            self.record(DirectoryEvent::WalExpired { kept: Vec::new() });
         }
         if self.row.failover.is_some() || self.row.emptied.is_some() {
             self.record(DirectoryEvent::Acknowledged { may_be_empty: false });

@@ -12,6 +12,7 @@ pub fn retained(backups: &Backups, row: &Directories, policy: &apps::Backup, now
     let mut kept = row.final_backups.clone();
     kept.extend(row.last_verified().map(|(number, _)| number));
     kept.extend(row.verifying.map(|it| it.backup));
+    kept.extend(row.chains.iter().flat_map(super::Chain::daily_bases));
     let others = backups
         .kept
         .iter()

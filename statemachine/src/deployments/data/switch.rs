@@ -10,6 +10,7 @@ use super::{
     StartFailure, is_external,
 };
 use crate::core::{Fault, NodeId, Revision};
+use crate::deployments::addons;
 use crate::deployments::instances::{self, bounded};
 use uuid::Uuid;
 
@@ -19,6 +20,12 @@ impl Draft<'_> {
         self.declared()?;
         if self.is_busy() {
             return self.refuse(|app| Refusal::Restoring { app });
+        }
+        if let Some(id) = addons::served_by(self.view, &self.app)?
+            && addons::configuration(self.view, &id)?.upgrade.is_some()
+            && !self.serving()?.active.is_empty()
+        {
+            return self.refuse(|app| Refusal::Busy { app });
         }
         if let Some(Operation::Trial {
             purpose, previous, ..

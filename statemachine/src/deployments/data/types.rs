@@ -34,4 +34,10 @@ pub fn list(view: &dyn View) -> Result<Vec<(Name, Data)>, Fault> {
 }
 
 pub(super) const DATA: Table<Name, Data> = Table::new(keys::APP_DATA, "app data");
-pub(crate) const TABLES: Tables = &[&DATA, &super::backups::BACKUPS, &super::directories::DIRECTORIES];
+pub(crate) const TABLES: Tables = &[
+    &DATA,
+    &super::backups::BACKUPS,
+    &super::directories::DIRECTORIES,
+    &super::stored::PACKS,
+    &super::wal::WAL,
+];

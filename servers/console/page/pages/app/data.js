@@ -86,7 +86,7 @@ export async function dataTab({ app, may }) {
  * @param {boolean} canChange
  * @param {string} [restored] When the last restore finished.
  */
-function backupList(holder, { backups, backing_up, restoring, failure }, canChange, restored) {
+function backupList(holder, { backups, backing_up, restoring, failure, recoverable = [] }, canChange, restored) {
   /** @type {Record<string, Column<Schemas["AppBackup"]>>} */
   const cells = {
     Backup: (one) => one.backup,
@@ -97,9 +97,14 @@ function backupList(holder, { backups, backing_up, restoring, failure }, canChan
   };
   return section(
     `Backups: ${holder.title}`,
-    [failure && notice("bad", prose(failure)), sortable(`backups_${holder.name}`, backups, cells, "No backups yet.", 10)],
+    [
+      failure && notice("bad", prose(failure)),
+      recoverable.map(({ from, until }) => h("p", `Recoverable to any time from ${moment(from)} until ${moment(until)}.`)),
+      sortable(`backups_${holder.name}`, backups, cells, "No backups yet.", 10),
+    ],
     backing_up && state("backing up", "fair"),
     restoring ? state("restoring", "fair") : restored && !failure && state(["restored ", when(restored)], "well"),
+    canChange && recoverable.length > 0 && button("Restore to a time", () => recover(holder)),
     canChange && button("Back up now", () => backUp(holder), { "aria-label": `Back up ${holder.name}` }),
   );
 }
@@ -128,6 +133,21 @@ function restore({ name: app, title, owner }, { backup, made_at }) {
     confirm: owner,
     done: `Restore of ${title} started`,
     apply: () => change("post", "/v1/apps/{app}/data/restore", { app }, { backup }),
+  });
+}
+
+/** @param {Holder} holder */
+function recover({ name: app, title, owner }) {
+  const hint = "In your time zone. Leave it blank for the last archived write";
+  ask({
+    title: `Restore ${title} of ${owner} to a time`,
+    about: `Replaces the data, and empties unlogged tables. The present data is kept, and ${title} is down meanwhile.`,
+    fields: { time: { label: "Time", type: "datetime-local", step: 1, optional: true, hint } },
+    verb: "Restore",
+    danger: true,
+    confirm: owner,
+    done: `Restore of ${title} started`,
+    apply: ({ time }) => change("post", "/v1/apps/{app}/data/recover", { app }, time ? { to: new Date(time).toISOString() } : {}),
   });
 }
 

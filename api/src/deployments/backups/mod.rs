@@ -1,27 +1,29 @@
 //! `/v1/apps/{app}/backups`: backups of an app's data, their way back, and moves to another node.
 
+mod download;
+mod import;
+
 use super::data::copies::is_in_service;
 use super::{missing, number};
 use crate::convert::time;
-use crate::files::get::ContentRequest;
-use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
-use crate::server::params::Read;
-use crate::server::problem::{BODY_INVALID, Coded, NOT_FOUND, Problem};
-use crate::server::request::{Call, Fresh, Json, MaybeJson, Params, Path};
+use crate::server::params::{Read, query};
+use crate::server::problem::{Coded, Problem};
+use crate::server::request::{Call, Json, MaybeJson, OptionalParams, Params, Path};
 use crate::wire::app_data::{
-    Backup, Backups, Import, Imported, Move, Restore, RestoreStep, Restoring, Verification,
+    Backup, Backups, Import, Imported, Move, Recover, RecoverablePeriod, Restore, RestoreStep, Restoring,
+    Verification,
 };
 use crate::wire::latest::apps::Event;
-use onward_access::{AuthorizedView, Denied};
-use onward_statemachine::deployments::addons;
+use download::{DownloadBackup, download};
+use import::{import, recover};
+use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
 };
-use onward_statemachine::{Actor, Command, Millis, NodeId, files};
 
 fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Restoring> {
     let step = operation.map(|operation| match operation {
@@ -69,7 +71,15 @@ fn verification(result: &data::Verification) -> Verification {
     }
 }
 
-fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::Directories) -> Backups {
+pub(super) fn recoverable(directories: &data::Directories) -> Vec<RecoverablePeriod> {
+    let period = |(from, until)| RecoverablePeriod {
+        from: time(from),
+        until: time(until),
+    };
+    directories.recoverable().into_iter().map(period).collect()
+}
+
+fn described(home: Option<&data::Data>, row: &data::Backups, directories: &data::Directories) -> Backups {
     let backup = |it: &data::Backup| Backup {
         backup: it.number,
         size: it.size,
@@ -88,11 +98,11 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
     };
     Backups {
         backups: row.kept.iter().rev().map(backup).collect(),
-        default_backup: directories.default_backup(home, &row),
+        default_backup: directories.default_backup(home, row),
         backing_up: row.asked.is_some(),
-        restoring: restoring(&row, operation),
+        restoring: restoring(row, operation),
         awaits_start: row.restoring.is_none() && matches!(operation, Some(Operation::Trial { .. })),
-        failure: directories.describe_failure(&row),
+        failure: directories.describe_failure(row),
         last_import: directories.last_import.as_ref().map(|it| Imported {
             revision: it.since.0,
             loaded: it.end.outcome == data::LoadOutcome::Loaded,
@@ -100,6 +110,10 @@ fn described(home: Option<&data::Data>, row: data::Backups, directories: &data::
             details: it.end.to_string(),
         }),
         verifying: directories.verifying.map(|it| it.backup),
+        recoverable: recoverable(directories),
+        default_time: directories.default_time(home).map(time),
+        recovered_to: directories.replay.as_ref().map(|it| time(it.until)),
+        stored_size: None,
         can_undo,
         undo_backup,
     }
@@ -133,20 +147,22 @@ endpoints! {
 
     /// Back up an app's data
     APP_BACK_UP => back_up,
-        Named(Write, App), writes, done;
+        Named(Write, App), writes, query<BackUp>, done;
 
     /// Restore an app's data from a backup (stops and restarts the app)
     APP_DATA_RESTORE => restore,
         Named(Write, App), writes, body<Restore>, done;
 
     /// Download a backup of an app's data, as a gzip-compressed tar archive
-    APP_BACKUP_GET => download, Named(Write, App), document("application/octet-stream");
+    APP_BACKUP_GET => download, Named(Write, App), query<DownloadBackup>, document("application/octet-stream");
     /// Test whether a backup of an add-on restores
     APP_BACKUP_VERIFY => verify, Named(Write, App), writes, done;
     /// Delete a backup of an app's data
     APP_BACKUP_DELETE => delete, Named(Write, App), writes, done;
     /// Restore another app's backup, or an uploaded one, into an app (stops and restarts the app)
     APP_BACKUP_IMPORT => import, Named(Write, App), writes, body<Import>, done;
+    /// Recover an add-on's database to a time (stops and restarts its server)
+    APP_DATA_RECOVER => recover, Named(Write, App), writes, body<Recover>, done;
     /// Move an app and its data to another node (stops and restarts the app)
     APP_DATA_MOVE => move_to,
         Named(Write, App), writes, body<Move>, done;
@@ -157,7 +173,9 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     let found = app.read(read.fresh, |view| {
         let directories = data::directories(view, &name)?;
         let home = data::get(view, &name)?;
-        let mut backups = described(home.as_ref(), data::backups(view, &name)?, &directories);
+        let mut backups = described(home.as_ref(), &data::backups(view, &name)?, &directories);
+        let files = data::with_sizes(view, data::backup_files(view, &name, |_| true)?)?;
+        backups.stored_size = files.iter().map(|(_, size)| *size).reduce(u64::saturating_add);
         if let Some(copy) = directories.undo_copy() {
             backups.can_undo = is_in_service(&app, view, copy.node)?;
         }
@@ -184,7 +202,25 @@ async fn verify(app: App, Path((name, text)): Path<(String, String)>, call: Call
     app.propose(call, command.on(&Name(name))).await?.answer()
 }
 
-async fn back_up(app: App, Path(name): Path<String>, call: Call) -> Answer {
+query! {
+    BackUp {
+        /// Read and store all data again, instead of sharing unchanged data with earlier backups.
+        full: Option<bool>,
+    }
+}
+
+async fn back_up(
+    app: App,
+    Path(name): Path<String>,
+    call: Call,
+    OptionalParams(BackUp { full }): OptionalParams<BackUp>,
+) -> Answer {
+    if full == Some(true) {
+        return app
+            .propose(call, DirectoryCommand::AskForFullBackup.on(&Name(name)))
+            .await?
+            .answer();
+    }
     propose(&app, call, name, BackupCommand::Ask).await
 }
 
@@ -201,115 +237,6 @@ async fn restore(
 fn no_backup(app: &Name) -> Problem {
     let refusal = data::Refusal::BackupNotFound { app: app.clone() };
     refusal.code().because(refusal.to_string())
-}
-
-async fn download(app: App, request: ContentRequest, Path((name, text)): Path<(String, String)>) -> Answer {
-    let name = Name(name);
-    let number = number(&text)?;
-    let found = app.read(Fresh::default(), |view| {
-        Ok(data::backups(view, &name)?
-            .get(number)
-            .map(|backup| (backup.digest, backup.size)))
-    });
-    let found = found.await?.or_else(|| no_backup(&name))?;
-    Ok(request.answer(&app, &found).await?)
-}
-
-/// The backup that a client has chosen, if the client may read it. Its number and time are not used.
-async fn imported(app: &App, import: Import) -> Result<data::Backup, Problem> {
-    match (import.app.map(Name), import.file) {
-        (Some(from), None) => {
-            // Reading an app's data requires the same permission as running commands in it.
-            let ask = data::Command::Backups {
-                app: from.clone(),
-                command: BackupCommand::Ask,
-            };
-            app.session.permit(&Command::AppData(ask)).map_err(Denied::from)?;
-            let found = app.read(Fresh::default(), |view| {
-                let mut kept = data::backups(view, &from)?.kept.into_iter();
-                Ok(kept.rfind(|it| import.backup.is_none_or(|number| it.number == number)))
-            });
-            Ok(found.await?.or_else(|| no_backup(&from))?.value)
-        }
-        (None, Some(name)) => {
-            let found = app.read(Fresh::default(), |view| {
-                Ok(files::get(view, &name)?.filter(|_| view.may_read(Kind::File, name.as_bytes())))
-            });
-            let file = found
-                .await?
-                .or_else(|| NOT_FOUND.because(format!("file `{name}` not found")))?
-                .value;
-            Ok(data::Backup {
-                number: 0,
-                at: Millis(0),
-                digest: file.digest,
-                size: file.size,
-                is_dump: import.by_command,
-                node: data::UPLOADED,
-            })
-        }
-        _ => Err(BODY_INVALID.because("specify either `app` or `file`")),
-    }
-}
-
-async fn import(app: App, Path(name): Path<String>, call: Call, Json(import): Json<Import>) -> Answer {
-    let target = Name(name.clone());
-    let node = import.node.map(NodeId);
-    let data::Backup {
-        digest,
-        size,
-        is_dump,
-        node: origin,
-        ..
-    } = imported(&app, import).await?;
-    let served = app.read(Fresh::default(), |view| addons::served_by(view, &target));
-    // The server would stay down if it rejected the dump, whereas an import checks the dump while the server runs.
-    if let Some(id) = served.await?.value {
-        return Err(BODY_INVALID.because(format!(
-            "app `{target}` runs an add-on; load other data with `onward addon import {} {} FILE` or `onward addon copy`",
-            id.app, id.kind
-        )));
-    }
-    let newest = |view: &AuthorizedView<'_>| Ok(data::backups(view, &target)?.kept.pop().map(|it| it.digest));
-    // A retried request finds the backup already added.
-    if app.read(Fresh::default(), newest).await?.value != Some(digest) {
-        let hold = files::Command::Hold {
-            holder: data::holder(&target, digest),
-            digest,
-            size,
-            quota: None,
-        };
-        let command = BackupCommand::Import {
-            digest,
-            size,
-            is_dump,
-            node: origin,
-        };
-        let add = data::Command::Backups {
-            app: target.clone(),
-            command,
-        };
-        // Restoring an app does not require write access to files.
-        let own = Call {
-            command_id: None,
-            actor: Actor::new("node:backups"),
-        };
-        app.clone()
-            .trusted()
-            .propose(
-                own,
-                Command::Batch(vec![Command::Files(hold), Command::AppData(add)]),
-            )
-            .await?;
-    }
-    let added = app.read(Fresh::default(), |view| {
-        Ok(data::backups(view, &target)?
-            .kept
-            .into_iter()
-            .rfind(|it| it.digest == digest))
-    });
-    let backup = Some(added.await?.or_else(|| no_backup(&target))?.value.number);
-    propose(&app, call, name, BackupCommand::Restore { backup, node }).await
 }
 
 async fn move_to(app: App, Path(name): Path<String>, call: Call, Json(Move { node }): Json<Move>) -> Answer {

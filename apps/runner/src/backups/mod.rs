@@ -1,20 +1,23 @@
 //! Backs up and restores the data directories of apps.
 
+mod archiver;
+mod restore;
+mod store;
+
 use crate::commands::Commands;
 use crate::data::AppData;
 use crate::environment::Environment;
 use crate::failure::Failure;
-use crate::scratch::{Scratch, TempDirectory, TempFile};
-use crate::{AssignedApp, DataTask, Link, Receipt, Report, Settings};
+use crate::scratch::Scratch;
+use crate::{AssignedApp, Link, Receipt, Report, Settings};
 use onward_node::{CallError, Files, Live};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Paused, Registry};
-use onward_runner_host::data::Content;
 use onward_runner_host::limits::check_depth;
 use onward_runner_host::logs::{quoted, with_block};
-use onward_runner_host::snapshot;
+use onward_runner_host::wal;
 use onward_statemachine::Revision;
-use onward_statemachine::deployments::apps::{Name, Spec};
-use onward_statemachine::deployments::data;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::{Layout, TaskFiles};
 use onward_statemachine::deployments::instances::Ordinal;
 use std::collections::BTreeSet;
 use std::io;
@@ -22,6 +25,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use store::Packed;
 
 /// The folder in `$DATA_DIR` that the commands of an app write its backup to, and read it from.
 const DUMP: &str = "backup";
@@ -117,6 +121,7 @@ pub(crate) struct Backups {
     pub(crate) settings: Live<Settings>,
     pub(crate) scratch: Scratch,
     pub(crate) frozen: Frozen,
+    pub(crate) spools: archiver::Spools,
 }
 
 impl Backups {
@@ -162,6 +167,7 @@ impl Backups {
         self.data.verify(app).await?;
         let instance = instance.and_then(|ordinal| assigned.instance(ordinal));
         let command = assigned.declared.backup.run.as_ref().zip(instance);
+        let earlier_base = wal::consistent_at(&self.data.store.of(app));
         if let Some((command, (id, _))) = command {
             let text = format!("command -p mkdir -p \"$DATA_DIR/{DUMP}\"\n{command}");
             let changed_at = || {
@@ -178,27 +184,57 @@ impl Backups {
             }
         }
         let is_dump = command.is_some() || self.data.store.has_dump(app);
-        let archive = if command.is_some() {
+        let packed = if command.is_some() {
             self.pack(app, true, Vec::new()).await?
         } else {
             self.pack_while_paused(app, is_dump).await?
         };
         let (digest, size) = self
             .files
-            .add(&archive.0)
+            .add(&packed.file.0)
             .await
             .map_err(|error| error.to_string())?;
-        Ok(Report::BackupTaken {
-            app: app.clone(),
+        let base = wal::consistent_at(&self.data.store.of(app)).filter(|at| Some(*at) != earlier_base);
+        let app = app.clone();
+        let (layout, archive_size) = match (packed.incremental, base) {
+            (Some((packs, archive_size)), _) => (Layout::Incremental { packs }, archive_size),
+            (None, Some(from)) if self.archives_wal(&self.link.assignment(), &app) => {
+                (Layout::Base { from }, size)
+            }
+            _ => {
+                return Ok(Report::BackupTaken {
+                    app,
+                    requested,
+                    digest,
+                    size,
+                    is_dump,
+                });
+            }
+        };
+        Ok(Report::BackupStored {
+            app,
             requested,
             digest,
             size,
-            is_dump,
+            archive_size,
+            layout,
         })
     }
 
+    async fn task_files(&self, app: &Name) -> Result<TaskFiles, String> {
+        if !self.data.has_identities(&self.link.assignment()) {
+            return Ok(TaskFiles::None);
+        }
+        self.link
+            .task_files(app.clone())
+            .await
+            .map_err(|error| error.to_string())
+    }
+
     /// A replica that starts during the copy is not paused, so the copy begins again.
-    async fn pack_while_paused(&self, app: &Name, is_dump: bool) -> Result<TempFile, String> {
+    async fn pack_while_paused(&self, app: &Name, is_dump: bool) -> Result<Packed, String> {
+        // The archiver would delete files during the copy.
+        let _spool = self.spools.lock(app).await;
         let replicas = async || {
             let assignment = self
                 .link
@@ -223,176 +259,6 @@ impl Backups {
             "new replicas kept starting while the data was copied; retry once the app is running or stopped"
                 .to_owned(),
         )
-    }
-
-    async fn pack(&self, app: &Name, is_dump: bool, paused: Vec<Handle>) -> Result<TempFile, String> {
-        let name = app.clone();
-        let folder = self.data.store.of(app);
-        let frozen = self.frozen.clone();
-        let drivers = Arc::clone(&self.drivers);
-        let runtime = tokio::runtime::Handle::current();
-        let archive = self.scratch.file();
-        let quota = self
-            .link
-            .backup_quota(app.clone(), self.settings.get().limits.backup_bytes);
-        let quota = quota.await.map_err(|error| error.to_string())?;
-        blocking(move || {
-            snapshot::pack(
-                &folder,
-                is_dump.then_some(DUMP),
-                &archive.0,
-                &|bytes| quota.check(bytes),
-                || runtime.block_on(frozen.freeze(&name, &drivers, &paused)),
-            )?;
-            Ok(archive)
-        })
-        .await
-    }
-
-    /// Unpacks the backup that was requested at this revision, and reports that.
-    pub(crate) async fn restore(&self, app: &Name, since: Revision) -> Result<(), CallError> {
-        // A stale task would overwrite what the app has written since.
-        let assignment = self.link.confirmed_assignment().await?;
-        let Some(assigned) = assignment.apps.get(app) else {
-            return Ok(());
-        };
-        let backup = match &assigned.data_task {
-            Some(DataTask::Restore { requested, backup }) if *requested == since => backup,
-            _ => return Ok(()),
-        };
-        // This task is dropped if the restore is canceled.
-        let scratch = Arc::new(TempDirectory(self.data.store.unpacking_path(app)));
-        let unpacked = if self.data.has_identities(&assignment) {
-            self.prepare(app, assigned, backup, since, &scratch).await
-        } else {
-            self.replace(app, assigned, backup, since, &scratch).await
-        };
-        let why = match unpacked {
-            Ok(report) => match self.link.report(report).await? {
-                Receipt::Refused(why) => why,
-                _ => return Ok(()),
-            },
-            Err(why) => {
-                // After a full disk, the app needs the space before it starts again.
-                let _ = tokio::fs::remove_dir_all(&scratch.0).await;
-                why
-            }
-        };
-        let report = Report::DataTaskFailed {
-            app: app.clone(),
-            requested: since,
-            reason: format!(
-                "cannot restore backup {} on node {}: {why}",
-                backup.number, self.data.node
-            ),
-        };
-        self.link.report(report).await.map(drop)
-    }
-
-    /// Unpacks a backup beside the app's directory. The switch to it is a separate step.
-    async fn prepare(
-        &self,
-        app: &Name,
-        assigned: &AssignedApp,
-        backup: &data::Backup,
-        since: Revision,
-        scratch: &Arc<TempDirectory>,
-    ) -> Result<Report, String> {
-        let complete = self.data.store.unpacked_path(app, since);
-        if !complete.exists() {
-            self.unpack(app, assigned, backup, scratch).await?;
-            let content = if backup.is_dump {
-                Content::Dump
-            } else {
-                Content::Data
-            };
-            let finished = self.data.store.finish_unpacking(&scratch.0, &complete, content);
-            finished.map_err(|error| error.to_string())?;
-        }
-        let reported = self.data.report_unpacked(app, &complete).await;
-        let id = reported.map_err(|error| error.to_string())?;
-        Ok(Report::BackupUnpacked {
-            app: app.clone(),
-            requested: since,
-            id: id.ok_or("the unpacked backup has disappeared")?,
-        })
-    }
-
-    /// Below feature level 12, the backup replaces the app's directory immediately.
-    async fn replace(
-        &self,
-        app: &Name,
-        assigned: &AssignedApp,
-        backup: &data::Backup,
-        since: Revision,
-        scratch: &Arc<TempDirectory>,
-    ) -> Result<Report, String> {
-        self.data.check_is_local()?;
-        let store = &self.data.store;
-        if !store.is_restored(app, since) {
-            self.unpack(app, assigned, backup, scratch).await?;
-            let replaced = store.replace(app, &scratch.0, since, backup.is_dump);
-            replaced.map_err(|error| error.to_string())?;
-        }
-        Ok(Report::BackupRestored {
-            app: app.clone(),
-            requested: since,
-            store: store.id().map_err(|error| error.to_string())?,
-            path: store.of(app).to_string_lossy().into_owned(),
-        })
-    }
-
-    async fn unpack(
-        &self,
-        app: &Name,
-        assigned: &AssignedApp,
-        backup: &data::Backup,
-        directory: &Arc<TempDirectory>,
-    ) -> Result<(), String> {
-        let archive = self.files.path(backup.digest).await;
-        let archive = archive.map_err(|error| error.to_string())?;
-        // The thread outlives a canceled task, and the directory must be removed after it.
-        let target = Arc::clone(directory);
-        let is_uploaded = backup.node == data::UPLOADED;
-        blocking(move || snapshot::unpack(&archive, &target.0, is_uploaded)).await?;
-        // The user of apps may have another number here; those of an image have the same.
-        if !assigned.is_contained {
-            let user = self
-                .environment
-                .user(app)
-                .await
-                .map_err(|failure| failure.reason)?;
-            user.hand_over(&directory.0)
-                .await
-                .map_err(|error| error.to_string())?;
-        }
-        Ok(())
-    }
-
-    /// Makes a replica load the dump that a restore has left in its directory, before it gets any traffic.
-    pub(crate) async fn restore_dump(&self, id: &InstanceId, declared: &Spec) -> Result<(), Failure> {
-        let store = &self.data.store;
-        let record = |content| {
-            store.set_content(&id.app, content).map_err(|error| {
-                Failure::transient(format!("cannot record the progress of the restore: {error}"))
-            })
-        };
-        match store.content(&id.app) {
-            Content::Data => return Ok(()),
-            Content::Dump => {}
-            // A second load could duplicate rows, or succeed on half of them.
-            Content::PartlyLoaded => {
-                return Err(Failure::permanent(
-                    "`backup.restore` was interrupted or has failed, and is not run twice; restore the backup again",
-                ));
-            }
-        }
-        if let Some(command) = &declared.backup.restore {
-            record(Content::PartlyLoaded)?;
-            let ran = self.run_beside(id, command, "+e").await;
-            ran.map_err(|failed| Failure::transient(format!("`backup.restore` failed: {}", failed.reason)))?;
-        }
-        record(Content::Data)
     }
 
     /// Runs a backup or restore command in a shell with this option and `pipefail`. Returns its last output, which is also added

@@ -1,0 +1,133 @@
+# shellcheck shell=sh disable=SC2154,SC2016 # the hook sets the variables, and the server expands some
+# Physical backups of PostgreSQL, and point-in-time recovery.
+#
+# The server compresses each complete WAL file into $DATA_DIR/wal, from where Onward archives it. For a recovery, Onward
+# provides $DATA_DIR/backup/replay, with the backup as `base`, the Unix time in `target`, and the WAL files.
+
+archives() { [ -n "${ADDON_ARCHIVE:-}" ] && [ -n "${ADDON_NODE_ARCHIVES:-}" ]; }
+
+# The server runs this in its data directory. Recovery follows one timeline, so it needs no history files.
+ARCHIVE_COMMAND='case %f in *.*) exit 0 ;; esac; to=../../wal/%f; gzip -4n <%p >$to.part && touch -r %p $to.part &&'
+ARCHIVE_COMMAND="$ARCHIVE_COMMAND"' sync $to.part && mv $to.part $to.gz && sync ../../wal'
+
+# Spools what a stopped server has left. Its archiver quits early if it receives the signal too.
+spool_rest() {
+    for ready in pg_wal/archive_status/*.ready; do
+        [ -e "$ready" ] || continue
+        name=${ready##*/}
+        name=${name%.ready}
+        $unprivileged sh -c "$(echo "$ARCHIVE_COMMAND" | sed "s|%f|$name|g; s|%p|pg_wal/$name|g")"
+        mv "$ready" "${ready%.ready}.done"
+    done
+}
+
+# Gives the complete WAL files up to ten seconds to reach the archive.
+await_archive() {
+    deadline=$(($(date +%s) + 10))
+    while archives && [ "$(date +%s)" -lt "$deadline" ] &&
+        [ -n "$(find "$state/data/pg_wal" "$DATA_DIR/wal" -name '*.ready' -o -name '*.gz')" ]; do
+        sleep 0.2
+    done
+}
+
+# Completes the current WAL file, so that the archive will reach the present. The commit marks that time in an idle database.
+# Prints that time in milliseconds.
+flush() (
+    archives || exit 0
+    connect_as_admin
+    query --dbname="$admin_url" --command='SELECT (extract(epoch FROM now()) * 1000)::bigint'
+    # File times lag behind the clock by up to a tick.
+    sleep 0.02
+    sql --dbname="$admin_url" --command="SELECT pg_logical_emit_message(true, 'onward', '')" --command='SELECT pg_switch_wal()'
+)
+
+unlogged_columns() {
+    query --command="SELECT attrelid::regclass, attname, atttypid FROM pg_attribute JOIN pg_class c ON c.oid = attrelid
+        WHERE relpersistence = 'u' AND relkind IN ('r', 'S') ORDER BY 1, 2"
+}
+
+copy_data() {
+    columns=$(unlogged_columns)
+    pg_basebackup --no-password --pgdata="$1" --format=tar --compress=1 --checkpoint=fast --no-sync
+    if archives && [ -d "$DATA_DIR/backup" ]; then
+        echo >"$DATA_DIR/backup/consistent"
+        flush >/dev/null
+    fi
+    # A base backup omits the rows of unlogged tables.
+    query --record-separator-zero --command="SELECT format('--table=%s.%I', relnamespace::regnamespace, relname) FROM pg_class
+        WHERE relpersistence = 'u' AND relkind IN ('r', 'S')" >"$work/unlogged"
+    xargs -0rx -n 100000 pg_dump --no-password --format=custom --data-only --file="$1/unlogged.dump" <"$work/unlogged"
+    [ "$(unlogged_columns)" = "$columns" ] || fail "an unlogged table was created, altered or dropped during the backup; try again"
+}
+
+# Loads the unlogged tables as the app. No trigger, check or policy may change their rows, and only the catalog can turn all of
+# those off. The server has no clients yet, and its directory is discarded if this fails.
+finish_restore() {
+    [ -e "$state/unlogged.dump" ] || return 0
+    connect_as_admin
+    export PGDATABASE="$ADDON_NAME"
+    query --command="UPDATE pg_class c SET relhastriggers = false, relchecks = 0, relforcerowsecurity = false
+        FROM pg_class was WHERE was.oid = c.oid AND c.relpersistence = 'u' AND c.relkind = 'r'
+        RETURNING format('UPDATE pg_class SET relhastriggers = %L, relchecks = %s, relforcerowsecurity = %L WHERE oid = %s;',
+            was.relhastriggers, was.relchecks, was.relforcerowsecurity, was.oid)" >"$work/enable.sql"
+    pg_restore --file="$work/rows.sql" "$state/unlogged.dump"
+    (connect_as_app && portable_sql <"$work/rows.sql" >"$work/load.sql" && sql --file="$work/load.sql") ||
+        fail "the rows of unlogged tables do not restore"
+    sql --file="$work/enable.sql"
+    rm "$state/unlogged.dump"
+}
+
+extract_data() {
+    tar -xz --no-same-owner -C "$2" <"$1/base.tar.gz"
+    tar -x --no-same-owner -C "$2/pg_wal" -f "$1"/pg_wal.tar*
+    # Recovery would link to the directories of the live server.
+    [ ! -s "$2/tablespace_map" ] || fail "cannot restore a physical backup that has tablespaces"
+    cp "$1/../onward-physical-postgres" "$state/source-name"
+    [ ! -d "$DATA_DIR/backup/replay" ] || mv "$DATA_DIR/backup/replay" "$state"
+    # WAL does not advance these rows, so a recovery leaves unlogged tables empty, as a crash does.
+    [ ! -e "$1/unlogged.dump" ] || [ -d "$state/replay" ] || mv "$1/unlogged.dump" "$state"
+    use_server_programs "$(cat "$2/PG_VERSION")"
+    [ ! -e "$1/backup_manifest" ] || pg_verifybackup --quiet --manifest-path="$1/backup_manifest" "$2"
+}
+
+# Runs standard input in a server without clients, after any recovery.
+# shellcheck disable=SC2046 # no option contains a space
+standalone() {
+    $unprivileged setpriv --pdeathsig KILL postgres --single -D data -c exit_on_error=on -c lc_messages=C -c archive_mode=off \
+        -c hot_standby=off -c default_transaction_read_only=off -c log_min_error_statement=panic $(server_options) "$@" \
+        postgres >/dev/null 2>restore.log
+}
+
+replay_wal() {
+    $unprivileged touch data/recovery.signal
+    # PostgreSQL takes any status up to 125 for the end of the archive.
+    standalone -c recovery_target_timeline=current -c recovery_target_action=promote "$@" \
+        -c restore_command='[ -e ../replay/%f.gz ] && { gzip -dc ../replay/%f.gz >%p && echo %f >>../replayed || exit 200; }' </dev/null
+}
+
+recover() {
+    first=$(sed -n 's/^START WAL LOCATION.*file \(.*\))/\1/p' data/backup_label)
+    last=$(find replay -name "$(echo "$first" | cut -c 1-8)*.gz" | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
+    if [ -s replay/target ]; then
+        time=$(cat replay/target)
+        ! replay_wal -c recovery_target_time="$(date -u -d "@${time%.*}" '+%F %T').${time#*.}+00" || return 0
+        # That is also the result if nothing was committed between the target and the end of the log.
+        grep -q 'recovery ended before configured recovery target' restore.log || fail "$(tail -n 5 restore.log)"
+    fi
+    replay_wal || fail "$(tail -n 5 restore.log)"
+    printf '%s\n' "$last" "$first" | LC_ALL=C sort -c 2>/dev/null || grep -qsx "$last" replayed ||
+        fail "the archived log has a gap; recover to an earlier time ($(grep -o 'last completed transaction.*' restore.log))"
+}
+
+# Completes the data that `extract_data` has created. It may be that of another add-on.
+adopt_backup() {
+    [ -e source-name ] || return 0
+    [ -e data/backup_label ] || fail "the restore was interrupted; restore the backup again"
+    [ ! -d replay ] || recover
+    source_name=$(tr -cd 'a-z0-9_' <source-name)
+    {
+        echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';"
+        [ "$source_name" = "$ADDON_NAME" ] || for kind in DATABASE ROLE; do echo "ALTER $kind \"$source_name\" RENAME TO \"$ADDON_NAME\";"; done
+    } | standalone || fail "$(tail -n 5 restore.log)"
+    rm -rf source-name replay replayed restore.log
+}

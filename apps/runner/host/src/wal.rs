@@ -1,0 +1,151 @@
+//! The files in `$DATA_DIR` through which the PostgreSQL hook archives and replays its write-ahead log.
+//!
+//! The directory is the app's, so no link in it is followed to read or write a file.
+
+use crate::snapshot::open;
+use onward_statemachine::Millis;
+use std::collections::BTreeSet;
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read};
+use std::os::fd::AsRawFd;
+use std::os::unix::fs::{MetadataExt, lchown};
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+/// Where the hook puts complete WAL files. The modification time of each is that of its last record.
+const SPOOL: &str = "wal";
+/// Has a `.ready` file for each WAL file that the hook has yet to put there.
+const STATUS: &str = "postgres/data/pg_wal/archive_status";
+/// The hook writes this file when a backup that WAL can advance is consistent.
+const BASE_MARKER: &str = "backup/consistent";
+const BATCH_FILES_MAX: usize = 16;
+const FILE_BYTES_MAX: u64 = 1 << 30;
+
+/// Rounds up, so that a recovery to this time includes the last write.
+fn modified(about: &Metadata) -> Option<Millis> {
+    let since = about
+        .modified()
+        .ok()?
+        .duration_since(SystemTime::UNIX_EPOCH)
+        .ok()?;
+    Some(Millis(u64::try_from(since.as_nanos().div_ceil(1_000_000)).ok()?))
+}
+
+/// The earliest time to which the last backup in a data directory can be recovered.
+pub fn consistent_at(data: &Path) -> Option<Millis> {
+    modified(&fs::symlink_metadata(data.join(BASE_MARKER)).ok()?)
+}
+
+/// How long the oldest WAL file has been waiting, for the hook or for this node.
+pub fn backlog(data: &Path) -> Duration {
+    let files = |directory| fs::read_dir(data.join(directory)).into_iter().flatten().flatten();
+    if !data.join(SPOOL).exists() {
+        return Duration::ZERO;
+    }
+    let waiting = files(SPOOL).chain(files(STATUS)).filter(|it| {
+        it.path()
+            .extension()
+            .is_some_and(|it| it == "gz" || it == "ready")
+    });
+    waiting
+        .filter_map(|it| it.metadata().ok()?.modified().ok()?.elapsed().ok())
+        .max()
+        .unwrap_or_default()
+}
+
+/// The oldest files in the spool.
+pub struct Batch {
+    /// Keeps `paths` valid, even if the directory is renamed.
+    _directory: File,
+    paths: Vec<PathBuf>,
+}
+
+impl Batch {
+    pub fn next(data: &Path) -> io::Result<Option<Batch>> {
+        let directory = match open(&data.join(SPOOL)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            opened => opened?,
+        };
+        let entries = fs::read_dir(format!("/proc/self/fd/{}", directory.as_raw_fd()))?;
+        let all = entries
+            .map(|entry| Ok(entry?.path()))
+            .collect::<io::Result<BTreeSet<_>>>()?;
+        let complete = all
+            .into_iter()
+            .filter(|path| path.extension().is_some_and(|it| it == "gz"));
+        let paths = Vec::from_iter(complete.take(BATCH_FILES_MAX));
+        Ok((!paths.is_empty()).then_some(Batch {
+            _directory: directory,
+            paths,
+        }))
+    }
+
+    /// Writes a tar archive, and returns the time of the last record.
+    pub fn pack(&self, to: &Path) -> io::Result<Millis> {
+        let mut archive = tar::Builder::new(File::create(to)?);
+        let mut until = Millis(0);
+        for path in &self.paths {
+            let file = open(path)?;
+            let about = file.metadata()?;
+            let name = path.file_name().unwrap_or_default();
+            if !about.is_file() || about.len() > FILE_BYTES_MAX {
+                return Err(io::Error::other(format!(
+                    "{SPOOL}/{} is not a WAL file",
+                    name.display()
+                )));
+            }
+            let mut header = tar::Header::new_gnu();
+            header.set_size(about.len());
+            header.set_mode(0o600);
+            archive.append_data(&mut header, name, file.take(about.len()))?;
+            until = until.max(modified(&about).unwrap_or_default());
+        }
+        archive.finish().map(|()| until)
+    }
+
+    pub fn delete(self) -> io::Result<()> {
+        self.paths.iter().try_for_each(fs::remove_file)
+    }
+}
+
+/// Turns an unpacked backup into a recovery, and returns the directory for its WAL. A hook that cannot replay WAL then finds
+/// no dump, and fails instead of restoring the backup alone.
+pub fn begin_replay(data: &Path, target: Option<Millis>) -> io::Result<PathBuf> {
+    let backup = data.join("backup");
+    if !fs::symlink_metadata(&backup)?.is_dir() {
+        return Err(io::Error::other("the backup has no dump"));
+    }
+    let replay = backup.join("replay");
+    fs::create_dir(&replay)?;
+    fs::rename(backup.join("dump"), replay.join("base"))?;
+    fs::write(
+        replay.join("target"),
+        target
+            .map(|at| format!("{}.{:03}", at.0 / 1000, at.0 % 1000))
+            .unwrap_or_default(),
+    )?;
+    Ok(replay)
+}
+
+pub fn unpack_batch(batch: &Path, replay: &Path) -> io::Result<()> {
+    let guarded = crate::limits::DiskGuard::new(File::open(batch)?, replay, Duration::from_secs(3600));
+    for entry in tar::Archive::new(guarded).entries()? {
+        let mut entry = entry?;
+        let name = PathBuf::from(entry.path()?.file_name().unwrap_or_default());
+        io::copy(
+            &mut entry,
+            &mut File::create(replay.join(name.with_extension("gz")))?,
+        )?;
+    }
+    Ok(())
+}
+
+/// Gives the files of a recovery to the owner of its backup, and makes them durable.
+pub fn finish_replay(replay: &Path) -> io::Result<()> {
+    let owner = fs::symlink_metadata(replay.join("base"))?;
+    for entry in fs::read_dir(replay)? {
+        lchown(entry?.path(), Some(owner.uid()), Some(owner.gid()))?;
+    }
+    lchown(replay, Some(owner.uid()), Some(owner.gid()))?;
+    Ok(nix::unistd::syncfs(File::open(replay)?)?)
+}

@@ -1,0 +1,127 @@
+//! Moves the write-ahead log of this node's databases into the cluster's files.
+
+use super::store::report;
+use super::{Backups, blocking};
+use crate::{Assignment, DataLocation, Report};
+use onward_node::Tasks;
+use onward_node::alarms::HostAlarm;
+use onward_runner_host::wal::{self, Batch};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::WalBatch;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Mutex, OwnedMutexGuard};
+use tokio::time::Instant;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+const BACKOFF: Duration = Duration::from_secs(5);
+/// How long a complete WAL file may wait before the alarm.
+const STALLED: Duration = Duration::from_secs(60);
+
+/// A lock for each app's spool.
+#[derive(Default)]
+pub(crate) struct Spools(Mutex<BTreeMap<Name, Arc<Mutex<()>>>>);
+
+impl Spools {
+    async fn of(&self, app: &Name) -> Arc<Mutex<()>> {
+        let mut all = self.0.lock().await;
+        all.retain(|_, lock| Arc::strong_count(lock) > 1);
+        Arc::clone(all.entry(app.clone()).or_default())
+    }
+
+    pub(super) async fn lock(&self, app: &Name) -> OwnedMutexGuard<()> {
+        self.of(app).await.lock_owned().await
+    }
+}
+
+impl Backups {
+    pub(super) fn archives_wal(&self, assignment: &Assignment, app: &Name) -> bool {
+        self.data.has_identities(assignment)
+            && assignment.serves_addon(app)
+            && matches!(assignment.data(app), DataLocation::Here(_))
+    }
+
+    /// Works for as long as it is polled. Databases take turns, so a busy one does not hold up the others.
+    pub(crate) async fn run_archiver(&self, tasks: &Tasks) {
+        let task = tasks.add("log archive", Vec::new());
+        task.set("archiving the write-ahead logs of databases");
+        let mut failures = BTreeMap::<Name, (Instant, String)>::new();
+        loop {
+            let assignment = self.link.assignment();
+            let mut alarms = Vec::new();
+            let mut is_idle = true;
+            for app in assignment
+                .own_data
+                .keys()
+                .filter(|app| self.archives_wal(&assignment, app))
+            {
+                let Ok(_spool) = self.spools.of(app).await.try_lock_owned() else {
+                    continue;
+                };
+                if failures.get(app).is_none_or(|(at, _)| at.elapsed() > BACKOFF) {
+                    failures.remove(app);
+                    match self.archive_batch(app).await {
+                        Ok(has_archived) => is_idle &= !has_archived,
+                        Err(error) => drop(failures.insert(app.clone(), (Instant::now(), error))),
+                    }
+                }
+                let directory = self.data.store.of(app);
+                if blocking(move || Ok(wal::backlog(&directory)))
+                    .await
+                    .is_ok_and(|backlog| backlog > STALLED)
+                {
+                    let error = failures.get(app).map(|(_, error)| error.clone());
+                    alarms.push(HostAlarm::ArchiveStalled {
+                        app: app.clone(),
+                        error,
+                    });
+                }
+            }
+            failures.retain(|app, _| assignment.own_data.contains_key(app));
+            task.set_alarms(alarms);
+            if is_idle {
+                tokio::time::sleep(INTERVAL).await;
+            }
+        }
+    }
+
+    /// Empties the spool of a stopped database.
+    pub(super) async fn archive_wal(&self, app: &Name) -> Result<(), String> {
+        let _spool = self.spools.lock(app).await;
+        while self.archive_batch(app).await? {}
+        Ok(())
+    }
+
+    /// Returns whether there was anything to archive.
+    async fn archive_batch(&self, app: &Name) -> Result<bool, String> {
+        let (store, name, file) = (self.data.store.clone(), app.clone(), self.scratch.file());
+        let packed = blocking(move || {
+            if Batch::next(&store.of(&name))?.is_none() {
+                return Ok(None);
+            }
+            // The identity comes first: if a restore switches directories meanwhile, the report is refused.
+            let identity = crate::data::in_place(&store.directories(&name)?).and_then(|it| it.identity());
+            match identity.zip(Batch::next(&store.of(&name))?) {
+                Some((identity, batch)) => Ok(Some((identity, batch.pack(&file.0)?, batch, file))),
+                None => Ok(None),
+            }
+        });
+        let Some((directory, until, spooled, file)) = packed.await? else {
+            return Ok(false);
+        };
+        let (digest, size) = self.files.add(&file.0).await.map_err(|error| error.to_string())?;
+        let batch = WalBatch { digest, until };
+        report(
+            &*self.link,
+            Report::WalArchived {
+                app: app.clone(),
+                directory,
+                batch,
+                size,
+            },
+        )
+        .await?;
+        blocking(move || spooled.delete()).await.map(|()| true)
+    }
+}

@@ -1,0 +1,160 @@
+//! `onward addon restore`.
+
+use super::{POLL_INTERVAL, Target};
+use crate::deployments::declare::has_code;
+use crate::deployments::{backups, replica};
+use crate::shell::{Failure, Result, Session, exact, moment, printable};
+use clap::Args;
+use onward_api_client::wire::Time;
+use onward_api_client::wire::app_data::{Recover, RecoverablePeriod};
+use std::time::Duration;
+
+/// How long the latest writes of a running database may take to reach the archive.
+const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(45);
+const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Arguments of `addon restore`.
+#[derive(Debug, Args)]
+pub struct Restore {
+    #[command(flatten)]
+    target: Target,
+    #[command(flatten)]
+    options: backups::RestoreOptions,
+    /// Recover PostgreSQL to this time: 15m (ago), 14:30, 2026-01-31T14:30:00Z, or `latest` for the last archived write
+    #[arg(long, value_name = "TIME", value_parser = point, conflicts_with_all = ["backup", "undo"])]
+    to: Option<Point>,
+    /// Recover into the add-on of this other app, and leave the original running
+    #[arg(long, value_name = "OTHER_APP", requires = "to")]
+    into: Option<String>,
+}
+
+/// `None` for the last archived write.
+#[derive(Debug, Clone, Copy)]
+struct Point(Option<Time>);
+
+fn point(text: &str) -> std::result::Result<Point, String> {
+    if text == "latest" {
+        return Ok(Point(None));
+    }
+    moment(text).map(|time| Point(Some(Time(time.to_utc()))))
+}
+
+pub(super) async fn restore(
+    session: &mut Session<'_>,
+    Restore {
+        target,
+        options,
+        to,
+        into,
+    }: Restore,
+) -> Result {
+    let source = target.service_app(&session.client).await?;
+    session
+        .output
+        .message(&format!("{target} runs as app {}", printable(&source)));
+    let Some(Point(to)) = to else {
+        if options.is_default() {
+            refuse_if_just_lost(session, &target, &source).await?;
+        }
+        return backups::restore_own(session, source, options).await;
+    };
+    let destination = Target {
+        app: into.unwrap_or(target.app.clone()),
+        kind: target.kind.clone(),
+    };
+    let service = destination.service_app(&session.client).await?;
+    let periods = archive_until(session, &target, &source, to).await?;
+    let Some(last) = periods.last() else {
+        return Err(Failure::Refused(format!(
+            "{target} has no recoverable period; that requires a managed PostgreSQL server with `--recovery-days`, and a backup since"
+        )));
+    };
+    let time = exact(to.unwrap_or(last.until));
+    session.output.confirm(
+        &format!(
+            "replace all data in {destination} with the data of app {} as of {time}",
+            target.app
+        ),
+        options.yes,
+    )?;
+    if service != source {
+        // A new add-on is still taking its first backup.
+        let listed = session.client.app_backups(&service).await?;
+        backups::wait(session, &service, listed.revision).await?;
+    }
+    let mut recover = Recover::default();
+    (recover.to, recover.from, recover.node) = (to, Some(source), options.node);
+    match session.client.app_data_recover(&service, &recover).await {
+        Err(error) if has_code(&error, &["app_data_not_recoverable"]) => Err(Failure::Refused(format!(
+            "cannot recover {target} to {}; specify a time {}",
+            to.map_or("its latest state before its next backup".to_owned(), exact),
+            Vec::from_iter(periods.iter().map(backups::describe_period)).join(", or ")
+        ))),
+        requested => backups::arrive(session, &service, requested?.revision).await,
+    }
+}
+
+/// Until Onward has noticed a failure, the default is the last backup, which lacks the archived writes.
+async fn refuse_if_just_lost(session: &Session<'_>, target: &Target, service: &str) -> Result {
+    let listed = session.client.app_backups(service).await?.value;
+    let health = target.get(&session.client).await?.health;
+    if listed.recoverable.is_empty()
+        || listed.default_time.is_some()
+        || !matches!(health.as_deref(), Some("healthy" | "degraded" | "starting"))
+    {
+        return Ok(());
+    }
+    match tokio::time::timeout(PROBE_TIMEOUT, replica::run(session, service, &["true"], None)).await {
+        Ok(Ok(_)) => Ok(()),
+        _ => Err(Failure::Refused(format!(
+            "{target} does not respond; if its node has failed, retry in half a minute to recover all archived writes, or \
+             else specify a backup number; nothing was changed"
+        ))),
+    }
+}
+
+/// Has a running server archive its latest writes if the recovery needs them, and returns the recoverable periods.
+async fn archive_until(
+    session: &mut Session<'_>,
+    target: &Target,
+    service: &str,
+    to: Option<Time>,
+) -> Result<Vec<RecoverablePeriod>> {
+    let periods = async |session: &Session<'_>| {
+        session
+            .client
+            .app_backups(service)
+            .await
+            .map(|it| it.value.recoverable)
+    };
+    let known = periods(session).await?;
+    let is_running = matches!(
+        target.get(&session.client).await?.health.as_deref(),
+        Some("healthy" | "degraded")
+    );
+    if !is_running
+        || known
+            .last()
+            .is_none_or(|last| to.is_some_and(|to| to.0 <= last.until.0))
+    {
+        return Ok(known);
+    }
+    let archived = tokio::time::timeout(ARCHIVE_TIMEOUT, async {
+        let (flushed_at, _) = replica::run(session, service, &["./hook", "flush"], None).await?;
+        let flushed_at = flushed_at.trim().parse().unwrap_or(0);
+        while periods(session)
+            .await?
+            .last()
+            .is_some_and(|last| last.until.0.timestamp_millis() < flushed_at)
+        {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok::<_, Failure>(())
+    });
+    if !matches!(archived.await, Ok(Ok(()))) {
+        session
+            .output
+            .message("warning: the latest writes have not reached the archive; see `onward alarm list`");
+    }
+    Ok(periods(session).await?)
+}
