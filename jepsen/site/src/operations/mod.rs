@@ -37,6 +37,7 @@ mod import;
 mod lose_node;
 mod move_data;
 pub mod push;
+mod recover;
 mod remove_node;
 mod replace_node;
 mod restore;
@@ -60,6 +61,7 @@ operations![
     lose_node,
     move_data,
     push,
+    recover,
     remove_node,
     replace_node,
     restore,
