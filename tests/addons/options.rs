@@ -19,7 +19,7 @@ fn options_apply_and_mistakes_leave_the_previous_ones() {
         ("--extension vectr", "vectr is not installed"),
         ("--setting fsync=off", "unsupported setting"),
         ("--setting work_mem=much", "invalid value"),
-        ("--locale C", "fixed"),
+        ("--locale C", "cannot change"),
     ] {
         let refusal = cluster.refusal(&words(&format!("addon set shop postgres {flags}")));
         assert!(refusal.contains(cause), "{refusal}");

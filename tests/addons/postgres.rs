@@ -263,11 +263,11 @@ fn an_interrupted_restore_of_an_external_database_is_reported_and_never_repeated
     let directory = open_folder();
     let calls = directory.path().join("calls");
     let hang = format!(
-        "restore() {{\n[ $ADDON_MODE = managed ] || {{ echo call >>{}; exec sleep 60; }}\n",
+        "[ $1:${{ADDON_MODE:-}} != restore:external ] || {{ echo call >>{}; exec sleep 60; }}\n",
         calls.display()
     );
     let hook = include_str!("../../appliers/deployments/hooks/postgres");
-    install_hook(&cluster, &hook.replace("restore() {\n", &hang));
+    install_hook(&cluster, &hook.replace("\nverb=", &format!("\n{hang}verb=")));
     told(
         &cluster,
         &format!("secret put admin --file {}", cluster.file("url", &url)),

@@ -1,13 +1,13 @@
 //! `onward addon restore`.
 
-use super::{POLL_INTERVAL, Target};
+use super::{POLL_INTERVAL, START_TIMEOUT, Target};
 use crate::deployments::declare::has_code;
 use crate::deployments::{backups, replica};
 use crate::shell::{Failure, Result, Session, exact, moment, printable};
 use clap::Args;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::app_data::{Recover, RecoverablePeriod};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long the latest writes of a running database may take to reach the archive.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(45);
@@ -54,7 +54,7 @@ pub(super) async fn restore(
         .message(&format!("{target} runs as app {}", printable(&source)));
     let Some(Point(to)) = to else {
         if options.is_default() {
-            refuse_if_just_lost(session, &target, &source).await?;
+            wait_until_observed(session, &target, &source).await?;
         }
         return backups::restore_own(session, source, options).await;
     };
@@ -94,23 +94,33 @@ pub(super) async fn restore(
     }
 }
 
-/// Until Onward has noticed a failure, the default is the last backup, which lacks the archived writes.
-async fn refuse_if_just_lost(session: &Session<'_>, target: &Target, service: &str) -> Result {
-    let listed = session.client.app_backups(service).await?.value;
-    let health = target.get(&session.client).await?.health;
-    if listed.recoverable.is_empty()
-        || listed.default_time.is_some()
-        || !matches!(health.as_deref(), Some("healthy" | "degraded" | "starting"))
-    {
-        return Ok(());
+/// Waits until the server responds or counts as failed. In between, the default would be the last backup, without the archived
+/// writes.
+async fn wait_until_observed(session: &mut Session<'_>, target: &Target, service: &str) -> Result {
+    let started = Instant::now();
+    let mut is_announced = false;
+    while started.elapsed() < START_TIMEOUT {
+        let health = target.get(&session.client).await?.health;
+        let listed = session.client.app_backups(service).await?.value;
+        let seems_up = matches!(health.as_deref(), Some("healthy" | "degraded" | "starting"));
+        let probe = tokio::time::timeout(PROBE_TIMEOUT, replica::run(session, service, &["true"], None));
+        if listed.recoverable.is_empty()
+            || listed.default_time.is_some()
+            || !seems_up
+            || matches!(probe.await, Ok(Ok(_)))
+        {
+            return Ok(());
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            session.output.message(&format!(
+                "{target} does not respond; waiting to see whether its node has failed"
+            ));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
     }
-    match tokio::time::timeout(PROBE_TIMEOUT, replica::run(session, service, &["true"], None)).await {
-        Ok(Ok(_)) => Ok(()),
-        _ => Err(Failure::Refused(format!(
-            "{target} does not respond; if its node has failed, retry in half a minute to recover all archived writes, or \
-             else specify a backup number; nothing was changed"
-        ))),
-    }
+    Err(Failure::Refused(format!(
+        "{target} does not respond; pass `--to latest` to recover all archived writes, or specify a backup number; nothing was changed"
+    )))
 }
 
 /// Has a running server archive its latest writes if the recovery needs them, and returns the recoverable periods.
