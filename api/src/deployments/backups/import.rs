@@ -63,7 +63,7 @@ async fn of_file(app: &App, name: &str, is_dump: bool) -> Result<Foreign, Proble
     Ok(Foreign { backup, packs: None })
 }
 
-/// Returns the backup's number among those of `target`.
+/// Returns the number that the backup gets in `target`.
 async fn add(app: &App, target: &Name, Foreign { backup, packs }: Foreign) -> Result<u64, Problem> {
     let data::Backup {
         digest,

@@ -12,7 +12,7 @@ use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-/// Where the hook puts complete WAL files. The modification time of each is that of its last record.
+/// Where the hook puts complete WAL files. A file's modification time is its last record's time.
 const SPOOL: &str = "wal";
 /// Has a `.ready` file for each WAL file that the hook has yet to put there.
 const STATUS: &str = "postgres/data/pg_wal/archive_status";

@@ -167,7 +167,7 @@ impl Backups {
         let target = Arc::clone(directory);
         let backup = backup.clone();
         blocking(move || unpack_files(&backup, &files, &target.0, fetch)).await?;
-        // The user of apps may have another number here; those of an image have the same.
+        // The app user's UID may differ on this node, whereas an image's UIDs do not.
         if !assigned.is_contained {
             let user = self
                 .environment

@@ -274,7 +274,7 @@ impl Download {
         self.received
     }
 
-    /// The SHA-256 of the file, in hexadecimal digits. That of a streamed backup is known only at its end.
+    /// The SHA-256 of the file, in hexadecimal digits. For a streamed backup, it is known only at the end.
     pub fn digest(&self) -> String {
         self.digest
             .unwrap_or_else(|| Digest(self.hash.clone().finalize().into()))

@@ -24,7 +24,7 @@ const CHUNK_BYTES_MIN: u32 = 64 << 10;
 const CHUNK_BYTES: u32 = 256 << 10;
 const CHUNK_BYTES_MAX: u32 = 1 << 20;
 const PACK_BYTES: u32 = 32 << 20;
-/// Each backup leaves a pack that is not full. Beyond this number, those of less than an eighth are merged.
+/// Each backup leaves a pack that is not full. Beyond this number, packs under 4 MiB are merged.
 const SMALL_PACKS_MAX: usize = 16;
 /// The part of a chunk that shows whether compressing it is worth the time.
 const SAMPLE_BYTES: usize = 4 << 10;
