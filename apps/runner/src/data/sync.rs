@@ -93,14 +93,16 @@ impl AppData {
             .filter(|(_, location)| is_here(location));
         apps.extend(own.map(|(app, _)| app.clone()));
 
-        // An assignment shows changes to the current directory, but not orders about other ones.
+        // An assignment shows changes to the current directory, but not orders about other ones or those of deleted apps.
         let has_spare = |record: &NodeRecord| {
             record
                 .copies
                 .iter()
                 .any(|(it, _)| Some(it.identity) != record.current)
         };
-        let polled = known.iter().filter(|(_, (_, record))| has_spare(record));
+        let polled = known
+            .iter()
+            .filter(|(app, (_, record))| has_spare(record) || !assignment.catalog.contains_key(*app));
         let polled = Vec::from_iter(polled.map(|(app, _)| app.clone()));
         let records = if polled.is_empty() {
             BTreeMap::new()
