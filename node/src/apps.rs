@@ -60,3 +60,11 @@ pub trait Apps: Send + Sync + 'static {
     /// connection is the input and the output of the command.
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>>;
 }
+
+/// The figures of managed databases that only the leader knows.
+pub trait Databases: Send + Sync + 'static {
+    /// The bytes of WAL that each standby of this service app has yet to replay. Empty if the leader does not respond.
+    fn lag(&self, service: Name) -> BoxFuture<'_, BTreeMap<Name, u64>>;
+    /// Empty on the other servers.
+    fn metrics(&self) -> Vec<crate::Metric>;
+}

@@ -34,7 +34,7 @@ pub mod testing;
 mod trial;
 
 pub use agents::{AgentFigures, Agents};
-pub use apps::{AppFigures, AppLoad, AppLoads, Apps, add_loads};
+pub use apps::{AppFigures, AppLoad, AppLoads, Apps, Databases, add_loads};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
 pub use commands::{

@@ -305,6 +305,7 @@ impl Bound {
             channel_tester: Some(node.channel_tester()),
             alarms_seen: onward_node::FirstSeen::default(),
             census: onward_api::SharedCensus::default(),
+            databases: Some(apps.databases()),
             images: Some(apps.images()),
             kubernetes: Some(apps.kubernetes()),
             agents,

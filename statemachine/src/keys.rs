@@ -349,6 +349,8 @@ pub const PRIVATE_PORT_OWNERS: u8 = 0x9a;
 pub const BACKUP_PACKS: u8 = 0x9b;
 /// Archived write-ahead logs, by (app, revision).
 pub const WAL_BATCHES: u8 = 0x9c;
+/// The members and keys of replicated add-ons, by (app, kind).
+pub const ADDON_REPLICATION: u8 = 0x9d;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

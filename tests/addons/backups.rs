@@ -5,12 +5,12 @@ use crate::running::{json, told};
 use crate::support::engine::Engine;
 use crate::support::{Cluster, command::said, eventually};
 
-/// `prefix` has the programs; empty for the system's.
-pub fn build_image(engine: &Engine, name: &str, prefix: &str) {
+/// `prefix` has the programs; empty for the system's. `patroni` is the directory of that program, or empty.
+pub fn build_image(engine: &Engine, name: &str, prefix: &str, patroni: &str) {
     let context = tempfile::tempdir().expect("a directory");
     let script = std::process::Command::new("tests/support/postgres-image.sh")
         .arg(context.path())
-        .arg(prefix)
+        .args([prefix, patroni])
         .output();
     said(&script.expect("the script runs"));
     engine.build(name, context.path());
@@ -110,7 +110,7 @@ fn mariadb_keeps_row_history_and_time_zones() {
 #[ignore = "takes minutes: make nightly"]
 fn a_database_in_a_container_is_verified_restored_and_imported() {
     let engine = Engine::start();
-    build_image(&engine, "database:1", "");
+    build_image(&engine, "database:1", "", "");
     let cluster = cluster_with(&engine);
     told(&cluster, "addon add shop postgres --image database:1");
     sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");

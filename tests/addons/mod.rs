@@ -5,4 +5,5 @@ pub mod hooks;
 mod options;
 pub mod postgres;
 mod recovery;
+pub mod replicas;
 mod upgrade;

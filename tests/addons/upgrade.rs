@@ -100,8 +100,8 @@ fn installed_programs_are_upgraded_or_nothing_changes() {
 #[ignore = "takes minutes: make nightly"]
 fn an_image_is_upgraded_or_nothing_changes() {
     let engine = Engine::start();
-    build_image(&engine, "database:old", "");
-    build_image(&engine, "database:new", &newer());
+    build_image(&engine, "database:old", "", "");
+    build_image(&engine, "database:new", &newer(), "");
     let cluster = cluster_with(&engine);
     told(&cluster, "addon add shop postgres --image database:old");
     check_upgrade(&cluster, ["--image database:old", "--image database:new"]);

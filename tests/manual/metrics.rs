@@ -27,7 +27,7 @@ Each histogram has the usual `_bucket`, `_sum` and `_count` series. Some metrics
 | Quotas | If the quota is set |
 | Scheduled backups | If a backup schedule is configured |
 | Certificates | On servers that set `http.certificate` or `zeo.certificate` |
-| Metrics with a `node` label | On the leader |";
+| `onward_addon_*`, and metrics with a `node` label | On the leader |";
 
 /// Each heading with the prefixes of its metrics, without `onward_`. The first match wins.
 const GROUPS: [(&str, &[&str]); 13] = [
@@ -35,7 +35,7 @@ const GROUPS: [(&str, &[&str]); 13] = [
         "Alarms and certificates",
         &["alarms", "notifications_", "certificate_"],
     ),
-    ("Apps", &["app_", "job_"]),
+    ("Apps", &["app_", "job_", "addon_"]),
     ("Agents", &["agent", "node_pool_"]),
     ("Machines and DHCP", &["machines", "dhcp_"]),
     ("DNS and services", &["dns_", "services"]),
@@ -108,7 +108,8 @@ fn scrape_all() -> BTreeMap<String, [String; 4]> {
     members.send().expect("a response");
 
     let mut missing = names_in_source();
-    let mut metrics: BTreeMap<String, [String; 4]> = BTreeMap::new();
+    // Replicas take long to start, so their own test checks these.
+    let mut metrics = BTreeMap::from_iter(crate::addons::replicas::METRICS.into_iter().filter_map(parse));
     let deadline = Instant::now() + TIMEOUT;
     while !missing.is_empty() {
         assert!(

@@ -140,7 +140,7 @@ impl Cluster {
         Cluster::launch(dir, &arguments, environment.iter().map(owned).collect())
     }
 
-    fn launch(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {
+    pub fn launch(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {
         let mut dev = Command::new(ONWARD)
             .envs(environment.iter().cloned())
             .args(["dev", "--json", "--dir"])

@@ -1,5 +1,6 @@
 //! `/v1/addons` and `/v1/apps/{app}/addons`: the databases and other services of apps.
 
+use super::addon_members;
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
@@ -10,7 +11,7 @@ use crate::server::problem::{QUERY_INVALID, codes};
 use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons, UpgradeAddon};
 use crate::wire::latest::apps::Event;
-use onward_statemachine::deployments::addons::{self, Id, State};
+use onward_statemachine::deployments::addons::{self, Id, State, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances};
 use onward_statemachine::recovery;
@@ -37,6 +38,8 @@ codes!(addons::Refusal {
     Stale => 409 "addon_stale",
     /// An option of the add-on is invalid, or cannot be changed.
     Option => 400 "addon_option",
+    /// The add-on is not replicated, or its members cannot make this change now.
+    Replication => 409 "addon_replication",
 });
 
 endpoints! {
@@ -57,6 +60,8 @@ query! {
     ListAddons {
         /// List only the add-ons of this app.
         app: Option<String>,
+        /// Include sizes and replication lag, which takes longer. Requires `app`.
+        figures: Option<bool>,
         fresh: Fresh,
     }
 }
@@ -77,7 +82,17 @@ query! {
     }
 }
 
-async fn list(app: App, Params(ListAddons { app: only, fresh }): Params<ListAddons>) -> Answer {
+async fn list(
+    app: App,
+    Params(ListAddons {
+        app: only,
+        figures,
+        fresh,
+    }): Params<ListAddons>,
+) -> Answer {
+    if figures == Some(true) && only.is_none() {
+        return Err(QUERY_INVALID.because("the `figures` parameter requires the `app` parameter"));
+    }
     let found = app.read(fresh, |view| {
         let mut rows = match only {
             Some(name) => addons::of_app(view, &Name(name))?,
@@ -89,11 +104,20 @@ async fn list(app: App, Params(ListAddons { app: only, fresh }): Params<ListAddo
             addons: addons.collect::<Result<_, _>>()?,
         })
     });
-    found.await?.answer()
+    let mut found = found.await?;
+    if figures == Some(true) {
+        let addons = found.value.addons.iter_mut();
+        futures::future::join_all(addons.map(|addon| addon_members::add_figures(&app, addon))).await;
+    }
+    found.answer()
 }
 
 /// What was last observed of a provisioned add-on, and the reason for a problem.
-fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, Option<String>), Fault> {
+fn health(
+    view: &dyn View,
+    id: &Id,
+    service: &addons::Service,
+) -> Result<(&'static str, Option<String>), Fault> {
     let name = &service.app;
     let backups = data::backups(view, name)?;
     let directories = data::directories(view, name)?;
@@ -117,6 +141,13 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
     // The service app of an external server is only a client.
     if service.is_external() {
         return Ok((if failure.is_some() { "degraded" } else { "unknown" }, failure));
+    }
+    if let Some((_, group)) = replication::working_group(view, name)? {
+        return Ok(match (addon_members::trouble(&group), failure) {
+            (Some((health, reason)), _) => (health, Some(reason)),
+            (None, None) => ("healthy", None),
+            (None, failure) => ("degraded", failure),
+        });
     }
     let Some(app) = app.filter(|app| app.running) else {
         return Ok(("starting", None));
@@ -144,7 +175,9 @@ fn health(view: &dyn View, service: &addons::Service) -> Result<(&'static str, O
         };
         format!("the server {what}; see `onward app failures {name}`")
     });
+    let lacks_standbys = addons::configuration(view, id)?.applied.is_replicated();
     Ok(match problem.or(trouble).or(failure) {
+        None if lacks_standbys => ("starting", Some("its standbys are being created".to_owned())),
         None => ("healthy", None),
         reason => (if is_up { "degraded" } else { "down" }, reason),
     })
@@ -154,6 +187,9 @@ fn lacks_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {
     let Some(data) = data::get(view, app)? else {
         return Ok(false);
     };
+    if replication::working_group(view, app)?.is_some_and(|(_, group)| group.is_led()) {
+        return Ok(false);
+    }
     let directories = data::directories(view, app)?;
     Ok(data.waiting_since.is_some() || directories.problem().is_some())
 }
@@ -166,7 +202,7 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
     };
     let (health, health_reason) = match (row.state, service) {
         (State::Ready { .. }, Some(service)) => {
-            let (health, reason) = health(view, service)?;
+            let (health, reason) = health(view, &id, service)?;
             (Some(health.to_owned()), reason)
         }
         _ => (None, None),
@@ -192,6 +228,8 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         backed_up_at: backups.kept.last().map(|it| time(it.at)),
         verified_at: directories.last_verified().map(|(_, it)| time(it.at)),
         recoverable: super::backups::recoverable(&directories).pop(),
+        members: addon_members::members(view, &id)?,
+        size_bytes: None,
         stuck,
         health,
         health_reason,
@@ -304,6 +342,7 @@ impl ConvertFrom<AddonOptions> for addons::Options {
             memory_mib: options.memory_mib,
             settings: options.settings,
             recovery_days: options.recovery_days,
+            replicas: options.replicas,
         }
     }
 }
@@ -318,6 +357,7 @@ impl ConvertFrom<addons::Options> for AddonOptions {
             memory_mib: options.memory_mib,
             settings: options.settings,
             recovery_days: options.recovery_days,
+            replicas: options.replicas,
         }
     }
 }
@@ -331,6 +371,7 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::OptionsRequested { .. } => ("options_requested", None),
             addons::Event::OptionsRefused { reason, .. } => ("options_refused", Some(reason)),
             addons::Event::UpgradeRequested { .. } => ("upgrade_requested", None),
+            addons::Event::Replication { event, .. } => addon_members::describe(event),
             addons::Event::Assigned { .. } => ("assigned", None),
             addons::Event::Ready { .. } => ("ready", None),
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),

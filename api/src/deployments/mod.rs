@@ -1,5 +1,6 @@
 //! Apps, from their source to their serving instances.
 
+pub(crate) mod addon_members;
 pub(crate) mod addons;
 pub(crate) mod addresses;
 pub(crate) mod agents;

@@ -71,6 +71,7 @@ pub struct Dependencies {
     pub programs: Option<Arc<dyn Programs>>,
     /// The metrics of the etcd API on this node.
     pub etcd_metrics: Option<Arc<dyn Fn() -> Vec<onward_node::Metric> + Send + Sync>>,
+    pub databases: Option<Arc<dyn onward_node::Databases>>,
     /// Runs commands in the apps of this node, where it runs any.
     pub commands: Option<Arc<dyn Commands>>,
     /// Copies images into the registry.
@@ -146,6 +147,7 @@ impl Dependencies {
             names: None,
             programs: None,
             etcd_metrics: None,
+            databases: None,
             commands: None,
             images: None,
             kubernetes: None,

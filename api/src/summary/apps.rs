@@ -58,7 +58,9 @@ pub(super) fn update(
 fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Result<AppEntry, Fault> {
     let mut entry = AppEntry::default();
     let (data, directories) = (data::get(view, app)?, data::directories(view, app)?);
-    if let Some(data) = &data {
+    // A replicated database has its own alarm, and does not depend on this directory.
+    let is_spare = addons::replication::working_group(view, app)?.is_some_and(|(_, group)| group.is_led());
+    if let Some(data) = data.as_ref().filter(|_| !is_spare) {
         entry.alarms = data_alarms::critical(view, app, data, &directories)?;
     }
     entry

@@ -130,6 +130,10 @@ const RESERVED: &[(&str, &str)] = &[
         "Addons.Remove",
         "a developer, on a route that requires confirmation",
     ),
+    (
+        "Addons.Replication",
+        "the leader; a developer switches over on a route of its own",
+    ),
     ("Addons.Report", "the node that ran the hook"),
     ("Instances.Detect", "the node that works on the rollout"),
     ("Instances.ReportHook", "the leader, after the post-deploy hook"),

@@ -206,7 +206,7 @@ scratch_pid=
 # Replaces this shell with the hook, for the scratch server. It has the default settings, which need little memory.
 exec_in_scratch() {
     DATA_DIR=$scratch HOST=127.0.0.1 PORT=$scratch_port ADDON_HOST=127.0.0.1 ADDON_PORT=$scratch_port ADDON_MODE=managed \
-        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' ADDON_ARCHIVE='' SCRATCH_PID=$scratch_pid \
+        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' ADDON_ARCHIVE='' ADDON_GROUP='' SCRATCH_PID=$scratch_pid \
         exec nice setpriv --pdeathsig TERM "$0" "$@" 7<&-
 }
 

@@ -1,4 +1,4 @@
-# shellcheck shell=sh disable=SC2154,SC2016 # the hook sets the variables, and the server expands some
+# shellcheck shell=sh disable=SC2154,SC2016,SC2034 # the hook shares the variables, and the server expands some
 # Physical backups of PostgreSQL, and point-in-time recovery.
 #
 # The server compresses each complete WAL file into $DATA_DIR/wal, from where Onward archives it. For a recovery, Onward
@@ -6,17 +6,46 @@
 
 archives() { [ -n "${ADDON_ARCHIVE:-}" ] && [ -n "${ADDON_NODE_ARCHIVES:-}" ]; }
 
-# The server runs this in its data directory. Recovery follows one timeline, so it needs no history files.
-ARCHIVE_COMMAND='case %f in *.*) exit 0 ;; esac; to=../../wal/%f; gzip -4n <%p >$to.part && touch -r %p $to.part &&'
-ARCHIVE_COMMAND="$ARCHIVE_COMMAND"' sync $to.part && mv $to.part $to.gz && sync ../../wal'
+# The server runs this in its data directory.
+ARCHIVE_COMMAND='sh ../archive %f'
+
+prepare_archive() {
+    if ! archives; then
+        # A node that cannot archive must keep what another one will.
+        [ -n "${ADDON_ARCHIVE:-}" ] || rm -rf ../wal
+        return 0
+    fi
+    mkdir -p ../wal
+    chown "$(stat -c %u:%g .)" ../wal
+    $unprivileged tee archive >/dev/null <<'SCRIPT'
+set -e
+# Spools WAL file $1. The other arguments give it the time up to which the archive is then complete.
+spool() {
+    name=$1 to=../../wal/$1
+    shift
+    gzip -4n <"pg_wal/$name" >"$to.part"
+    touch "$@" "$to.part"
+    sync "$to.part"
+    mv "$to.part" "$to.gz"
+}
+case $1 in
+*.history)
+    # A standby was promoted, and the former primary may not have archived its last files.
+    for file in $(ls pg_wal/archive_status | sed -n 's/^\([0-9A-F]*\)\.done$/\1/p' | tail -n 12) "$1"; do spool "$file" -d @0; done
+    ;;
+*.*) ;;
+*) spool "$1" -r "pg_wal/$1" ;;
+esac
+sync ../../wal
+SCRIPT
+}
 
 # Spools what a stopped server has left. Its archiver quits early if it receives the signal too.
 spool_rest() {
     for ready in pg_wal/archive_status/*.ready; do
         [ -e "$ready" ] || continue
         name=${ready##*/}
-        name=${name%.ready}
-        $unprivileged sh -c "$(echo "$ARCHIVE_COMMAND" | sed "s|%f|$name|g; s|%p|pg_wal/$name|g")"
+        $unprivileged sh ../archive "${name%.ready}"
         mv "$ready" "${ready%.ready}.done"
     done
 }
@@ -101,13 +130,13 @@ standalone() {
 replay_wal() {
     $unprivileged touch data/recovery.signal
     # PostgreSQL takes any status up to 125 for the end of the archive.
-    standalone -c recovery_target_timeline=current -c recovery_target_action=promote "$@" \
+    standalone -c recovery_target_timeline=latest -c recovery_target_action=promote "$@" \
         -c restore_command='[ -e ../replay/%f.gz ] && { gzip -dc ../replay/%f.gz >%p && echo %f >>../replayed || exit 200; }' </dev/null
 }
 
 recover() {
     first=$(sed -n 's/^START WAL LOCATION.*file \(.*\))/\1/p' data/backup_label)
-    last=$(find replay -name "$(echo "$first" | cut -c 1-8)*.gz" | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
+    last=$(find replay -name '*.gz' ! -name '*.history.gz' | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
     if [ -s replay/target ]; then
         time=$(cat replay/target)
         ! replay_wal -c recovery_target_time="$(date -u -d "@${time%.*}" '+%F %T').${time#*.}+00" || return 0

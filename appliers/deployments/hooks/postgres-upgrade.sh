@@ -70,6 +70,7 @@ revert_upgrade() {
     elif [ -d data ]; then
         mv -T data "data-$(cat upgrade/to)"
     fi
+    [ ! -d upgrade/wal ] || { rm -rf ../wal && mv upgrade/wal ../wal; }
     mv -T "data-$(cat upgrade/from)" data
 }
 
@@ -117,8 +118,8 @@ switch_version() {
     mv -T data "data-$(cat upgrade/from)"
     mv -T "$new" data
     lock_out
-    # What is left of the earlier server's WAL must not be archived among the new server's. Its directory has those writes.
-    rm -f ../wal/*
+    # What is left of the earlier server's WAL must not be archived among the new server's.
+    [ ! -d ../wal ] || { rm -rf upgrade/wal && mv ../wal upgrade/wal; }
 }
 
 # Deletes the kept data of version $1.

@@ -33,7 +33,7 @@ pub use onward_apphost::{AppHost, Config, FOLDER, close, config, stop_instances}
 pub use onward_runner::{GUARD, guard};
 pub use pools::check as check_pool;
 
-use addons::{Addons, Operations};
+use addons::{Addons, Operations, store};
 use agents::AgentLiveness;
 use archives::ArchiveCleanup;
 use autoscaler::{Autoscaler, LoadSource};
@@ -136,6 +136,7 @@ pub struct Deployments {
     keys: Option<KeyRing>,
     hosted: HostedRunners,
     publisher: Publisher,
+    databases: Arc<store::Store>,
 }
 
 impl Deployments {
@@ -162,7 +163,7 @@ impl Deployments {
                 Arc::clone(&files),
             )),
             routes: Arc::new(ReplicaRoutes::new(
-                status.node,
+                Arc::clone(&context.cluster),
                 Arc::clone(&reader),
                 Arc::clone(&context.proposer),
             )),
@@ -186,6 +187,7 @@ impl Deployments {
                 host.runner.exchange(),
                 scratch,
             ),
+            databases: store::Store::new(context.clone(), Arc::clone(&network.peers)),
             host,
             keys: network.keys,
             hosted: network.hosted,
@@ -255,6 +257,10 @@ impl Deployments {
             reader: Arc::clone(&self.context.reader),
             runner: Arc::clone(&self.host.runner),
         })
+    }
+
+    pub fn databases(&self) -> Arc<dyn onward_node::Databases> {
+        self.databases.clone()
     }
 
     pub fn images(&self) -> Arc<dyn onward_node::ImagePublisher> {
@@ -331,6 +337,12 @@ impl Deployments {
             },
             Arc::clone(&context.reader),
         );
+        let expiry = store::Expiry::new(Arc::clone(&self.databases));
+        let sizes = store::Sizes {
+            store: Arc::clone(&self.databases),
+            apps: self.host.apps(),
+            measured: None,
+        };
         let post_deploy = PostDeploy::new(self.apps_config.clone());
         let orphans = addons::Orphans(self.apps_config.clone());
         [
@@ -350,6 +362,8 @@ impl Deployments {
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
                     () = Box::pin(drive(addons, context.clone())) => {}
+                    () = Box::pin(drive(expiry, context.clone())) => {}
+                    () = Box::pin(drive(sizes, context.clone())) => {}
                     () = Box::pin(drive(orphans, context.clone())) => {}
                     () = Box::pin(drive(post_deploy, context.clone())) => {}
                 }

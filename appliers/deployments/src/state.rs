@@ -54,6 +54,7 @@ pub(crate) struct App {
     pub(crate) is_external: bool,
     /// For a service app, the add-on.
     pub(crate) addon: Option<Box<addons::Addon>>,
+    pub(crate) member: Option<Box<Membership>>,
     /// Whether any job of it has ever been started.
     pub(crate) has_job_history: bool,
     pub(crate) backup: apps::Backup,
@@ -76,6 +77,36 @@ pub(crate) struct App {
     /// The task of each run that comes from a queue.
     pub(crate) attempts: BTreeMap<jobs::Number, jobs::TaskNumber>,
     pub(crate) backlogs: Vec<Backlog>,
+}
+
+/// The place of an app in a replicated database.
+#[derive(Debug, Clone)]
+pub(crate) struct Membership {
+    pub(crate) id: addons::Id,
+    pub(crate) group: addons::replication::Group,
+    /// The node of each member that has data.
+    pub(crate) homes: BTreeMap<Name, NodeId>,
+    /// The nodes that the other members have, or are getting.
+    pub(crate) taken: BTreeSet<NodeId>,
+}
+
+impl Membership {
+    fn read(view: &dyn View, app: &Name) -> Result<Option<Box<Self>>, Fault> {
+        let Some((id, group)) = addons::replication::working_group(view, app)? else {
+            return Ok(None);
+        };
+        let mut homes = BTreeMap::new();
+        for member in &group.members {
+            homes.extend(data::get(view, member)?.map(|data| (member.clone(), data.node)));
+        }
+        let taken = data::nodes_of_other_members(view, &group, app)?;
+        Ok(Some(Box::new(Membership {
+            id,
+            group,
+            homes,
+            taken,
+        })))
+    }
 }
 
 /// The tasks of a job that its limits allow to start next.
@@ -210,6 +241,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
             Some(id) => addons::get(view, &id)?.map(Box::new),
             None => None,
         },
+        member: Membership::read(view, name)?,
         is_external: data::is_external(view, name)?,
         backup: row.spec.backup.clone(),
         deleting: row.deleting,

@@ -40,7 +40,7 @@ async fn what_is_done_is_served_at_once() {
         NodeId(1),
         Arc::new(Alone),
         Arc::new(onward_servers_ingress::routes::ReplicaRoutes::new(
-            NodeId(1),
+            bed.context().cluster,
             bed.reader(),
             bed.context().proposer,
         )),

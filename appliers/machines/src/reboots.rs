@@ -4,6 +4,7 @@
 use crate::agents::{DRAIN_ALARM_MS, Workload};
 use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
+use onward_statemachine::deployments::addons::replication;
 use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::progress::{self, Stage};
@@ -78,7 +79,7 @@ fn plan_drains(view: &dyn View, rounds: &[(u64, Round)], now: Millis) -> Result<
         match drained.get(&node) {
             None if due.contains(&serial) => drains.commands.push(nodes::Command::Drain { node }),
             Some(row) if due.contains(&serial) => {
-                let is_overdue = now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial)?;
+                let is_overdue = now.since(row.since) > DRAIN_ALARM_MS && !is_drained(view, &serial, now)?;
                 if is_overdue {
                     drains.alarms.push(SiteAlarm::RebootWaiting {
                         serial: serial.to_string(),
@@ -95,11 +96,16 @@ fn plan_drains(view: &dyn View, rounds: &[(u64, Round)], now: Millis) -> Result<
     Ok(drains)
 }
 
-/// Whether a machine runs no app that could move. Apps with data cannot, and are down during the reboot.
-fn is_drained(view: &dyn View, serial: &Serial) -> Result<bool, Fault> {
+/// Whether a machine runs no app that could move, and no database member that is needed. Other apps with data cannot move, and
+/// are down during the reboot.
+fn is_drained(view: &dyn View, serial: &Serial, now: Millis) -> Result<bool, Fault> {
     Ok(match agents::of_machine(view, serial)? {
         Some((node, agent)) if agent.is_ready() => {
-            nodes::drained(view)?.contains_key(&node) && Workload::of(view, node)?.movable.is_empty()
+            let Some(drained) = nodes::drained(view)?.remove(&node) else {
+                return Ok(false);
+            };
+            Workload::of(view, node)?.movable.is_empty()
+                && replication::before_restart(view, &[node], drained.since, now)?.is_none()
         }
         _ => true,
     })
@@ -121,7 +127,7 @@ fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<
         }
     }
     for serial in next(round, &members) {
-        if !is_drained(view, &serial)? {
+        if !is_drained(view, &serial, now)? {
             continue;
         }
         let order = power::Command::Order {

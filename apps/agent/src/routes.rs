@@ -5,10 +5,10 @@ use onward_agent_protocol::Request;
 use onward_node::{BoxFuture, CallError, Live};
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::routes::{Endpoint, Routes, Routing, SAMPLE_MAX};
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Active, Ordinal, Process};
 use onward_statemachine::deployments::releases;
+use onward_statemachine::{NodeId, Revision};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -106,6 +106,10 @@ impl Routes for AgentRoutes {
             port: process.port,
             is_contained: assigned.release(release).is_some_and(|it| it.spec.is_contained()),
         })
+    }
+
+    fn servers(&self) -> Vec<NodeId> {
+        self.connection.state.get().site.servers.keys().copied().collect()
     }
 
     fn connects_through_nodes(&self) -> bool {

@@ -96,8 +96,10 @@ impl Apps for LocalApps {
                 .map_err(|error| CallError::Transient(format!("cannot connect to app `{app}`: {error}")))?;
             let (command, ends) = pipe();
             tokio::spawn(async move {
-                carry(stream, ends).await;
-                drop(counted);
+                tokio::select! {
+                    () = carry(stream, ends) => {}
+                    () = counted.withdrawn() => {}
+                }
             });
             Ok(command)
         })

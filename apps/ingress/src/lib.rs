@@ -18,6 +18,7 @@
 mod answer;
 mod attempt;
 mod clients;
+pub mod databases;
 mod headers;
 mod hints;
 mod https;

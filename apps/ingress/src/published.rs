@@ -9,6 +9,7 @@ use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::alarms::HostAlarm;
 use onward_node::{Live, Task};
+use onward_statemachine::deployments::addons::replication::Port;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Exposure;
 use std::collections::BTreeMap;
@@ -86,6 +87,10 @@ struct Open {
 impl Published {
     /// Listens on the ports of apps, for as long as it is polled.
     pub async fn run(self, task: Task) {
+        tokio::join!(self.follow(task), self.reach.watch_sessions());
+    }
+
+    async fn follow(&self, task: Task) {
         let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
         let routes = self.reach.routes();
         let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
@@ -327,8 +332,15 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
                     Some(_) => format!("a connection to {app}.internal on node {}", reach.node()),
                     None => format!("a connection from {} to port {}", from.ip(), local.port()),
                 };
-                let (mut instance, _counted) = reach.connect_any(&app, port, cause).await?;
-                tokio::io::copy_bidirectional(&mut client, &mut instance).await
+                if Port::Store.has_name(&app) {
+                    let mut store = reach.connect_to_store().await?;
+                    return tokio::io::copy_bidirectional(&mut client, &mut store).await;
+                }
+                let (mut instance, guard) = reach.connect_any(&app, port, cause).await?;
+                tokio::select! {
+                    copied = tokio::io::copy_bidirectional(&mut client, &mut instance) => copied,
+                    () = guard.withdrawn() => Err(io::Error::other("the database has another primary")),
+                }
             };
             if let Err(error) = passed.await {
                 tracing::debug!(%app, %error, "connection to an app port closed with an error");

@@ -5,10 +5,12 @@
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
 //! and closes it where that fails.
 
+use crate::databases::{self, PATRONI_SERVICE, Session, Sessions};
 use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
 use onward_node::{Members, Stream};
 use onward_statemachine::NodeId;
+use onward_statemachine::deployments::addons::replication::{Port, Via};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Active, Ordinal};
 use onward_statemachine::deployments::releases;
@@ -39,6 +41,7 @@ pub struct Reach {
     members: Arc<dyn Members>,
     routes: Arc<dyn Routes>,
     under_way: Arc<UnderWay>,
+    sessions: Arc<Sessions>,
     pub meter: Arc<Meter>,
 }
 
@@ -51,6 +54,17 @@ pub struct ConnectionGuard {
     under_way: Arc<UnderWay>,
     key: (Name, Ordinal),
     _busy: Option<Busy>,
+    session: Option<Arc<Session>>,
+}
+
+impl ConnectionGuard {
+    /// Resolves if the connection is to a database member that has lost the role for which it was chosen.
+    pub async fn withdrawn(&self) {
+        match &self.session {
+            Some(session) => session.withdrawn().await,
+            None => std::future::pending().await,
+        }
+    }
 }
 
 impl UnderWay {
@@ -65,6 +79,7 @@ impl UnderWay {
             under_way: Arc::clone(self),
             key,
             _busy: busy,
+            session: None,
         }
     }
 }
@@ -84,25 +99,27 @@ impl Drop for ConnectionGuard {
 impl Reach {
     /// Also starts serving the other nodes' connections.
     pub fn new(node: NodeId, members: Arc<dyn Members>, routes: Arc<dyn Routes>) -> Self {
-        let here = Arc::clone(&routes);
         let under_way = Arc::<UnderWay>::default();
-        let counts = Arc::clone(&under_way);
-        members.serve(
-            SERVICE,
-            Arc::new(move |stream| {
-                let (routes, counts) = (Arc::clone(&here), Arc::clone(&counts));
-                Box::pin(async move {
-                    if let Err(error) = pass(stream, &*routes, &counts).await {
-                        tracing::debug!(%error, "connection from another node to a replica closed with an error");
-                    }
-                })
-            }),
-        );
+        for service in [SERVICE, PATRONI_SERVICE] {
+            let (here, counts) = (Arc::clone(&routes), Arc::clone(&under_way));
+            members.serve(
+                service,
+                Arc::new(move |stream| {
+                    let (routes, counts) = (Arc::clone(&here), Arc::clone(&counts));
+                    Box::pin(async move {
+                        if let Err(error) = pass(stream, service, &*routes, &counts).await {
+                            tracing::debug!(%error, "connection from another node to a replica closed with an error");
+                        }
+                    })
+                }),
+            );
+        }
         Reach {
             node,
             members,
             routes,
             under_way,
+            sessions: Arc::default(),
             meter: Arc::default(),
         }
     }
@@ -121,6 +138,19 @@ impl Reach {
 
     pub fn routes(&self) -> Arc<dyn Routes> {
         Arc::clone(&self.routes)
+    }
+
+    /// Ends the connections to former database primaries, for as long as it is polled.
+    pub(crate) async fn watch_sessions(&self) {
+        self.sessions.watch(&*self.routes).await;
+    }
+
+    pub(crate) async fn connect_to_store(&self) -> io::Result<Stream> {
+        within(
+            CONNECT,
+            databases::connect_to_store(&self.members, self.routes.servers()),
+        )
+        .await
     }
 
     /// The connections to published ports of an instance that this node has a part in.
@@ -166,7 +196,11 @@ impl Reach {
             let mut failure = io::Error::other("no replica is available");
             for active in &copies {
                 match self.connect_to(app, active, port).await {
-                    Ok(instance) => return Ok((instance, self.under_way.count(app, active.ordinal, busy))),
+                    Ok(instance) => {
+                        let mut guard = self.under_way.count(app, active.ordinal, busy);
+                        guard.session = Via::of(active).map(|_| self.sessions.add(app, active));
+                        return Ok((instance, guard));
+                    }
                     Err(error) => failure = error,
                 }
             }
@@ -190,17 +224,24 @@ impl Reach {
     }
 
     /// Connects to an instance, at this port of its container or else at its serving port.
-    async fn connect_to(&self, app: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+    async fn connect_to(&self, route: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+        let member = Via::of(active);
+        let app = member.as_ref().map_or(route, |Via(member)| member);
+        let service = if Port::Patroni.has_name(route) {
+            PATRONI_SERVICE
+        } else {
+            SERVICE
+        };
         if active.node == self.node
             && let Some(endpoint) = self.routes.local_instance(app, active.release, active.ordinal)
         {
-            return Ok(Box::new(dial_instance(&endpoint, port).await?));
+            return Ok(Box::new(dial_instance(&endpoint, service, port).await?));
         }
         if active.node == self.node || !self.routes.connects_through_nodes() || self.is_direct(app, active) {
             return Ok(Box::new(dial(&active.address, active.port).await?));
         }
         let connecting = async {
-            let mut stream = self.members.connect(active.node, SERVICE).await?;
+            let mut stream = self.members.connect(active.node, service).await?;
             let port = port.map(|port| format!("/{port}")).unwrap_or_default();
             let line = format!("{app}/{}/{}{port}\n", active.release, active.ordinal);
             stream.write_all(line.as_bytes()).await?;
@@ -223,7 +264,11 @@ async fn within<T>(time: Duration, connecting: impl Future<Output = io::Result<T
 }
 
 /// Connects to another port than the serving one only in a container, because those of a plain process are the machine's.
-async fn dial_instance(endpoint: &Endpoint, port: Option<u16>) -> io::Result<TcpStream> {
+async fn dial_instance(endpoint: &Endpoint, service: &str, port: Option<u16>) -> io::Result<TcpStream> {
+    if service == PATRONI_SERVICE {
+        let (address, port) = databases::patroni(endpoint);
+        return dial(address, port).await;
+    }
     let port = match port {
         Some(port) if endpoint.is_contained => port,
         _ => endpoint.port,
@@ -238,7 +283,12 @@ async fn dial(host: &str, port: u16) -> io::Result<TcpStream> {
 }
 
 /// Serves a connection of another node to an instance of this one.
-async fn pass(stream: Stream, routes: &dyn Routes, under_way: &Arc<UnderWay>) -> io::Result<()> {
+async fn pass(
+    stream: Stream,
+    service: &str,
+    routes: &dyn Routes,
+    under_way: &Arc<UnderWay>,
+) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
     let naming = async { (&mut stream).take(LINE_BYTES_MAX).read_line(&mut line).await };
@@ -253,7 +303,7 @@ async fn pass(stream: Stream, routes: &dyn Routes, under_way: &Arc<UnderWay>) ->
             line.trim_end()
         ))
     })?;
-    let mut instance = dial_instance(&endpoint, port).await?;
+    let mut instance = dial_instance(&endpoint, service, port).await?;
     stream.write_all(&[CONNECTED]).await?;
     stream.flush().await?;
     tokio::io::copy_bidirectional(&mut stream, &mut instance).await?;

@@ -1,7 +1,8 @@
 //! The source of an ingress's routes. A server reads them from its replica, and an agent receives them from a server.
 
 use crate::POLL_INTERVAL;
-use onward_node::{BoxFuture, CallError, Proposal, Proposer, Reader, differences};
+use onward_node::{BoxFuture, CallError, Cluster, Proposal, Proposer, Reader, differences};
+use onward_statemachine::deployments::addons::replication::{self, Port};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::changes::Cursor;
 use onward_statemachine::deployments::instances::{self, Active, AppRoutes, Exposure, Ordinal};
@@ -33,6 +34,9 @@ pub trait Routes: Send + Sync + 'static {
 
     /// Whether other nodes accept connections to their instances. Those of the first release do not.
     fn connects_through_nodes(&self) -> bool;
+
+    /// The servers that may be the leader.
+    fn servers(&self) -> Vec<NodeId>;
 
     /// Asks the cluster to start an app that sleeps.
     fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>>;
@@ -83,16 +87,29 @@ impl Routing {
             return Ok(());
         };
         self.revision = cursor.changed;
-        for name in changes.removed(self.apps.keys()) {
-            Arc::make_mut(&mut self.apps).remove(&name);
+        let apps = self.apps.keys().filter(|name| !replication::is_port_name(name));
+        for name in changes.removed(apps) {
+            self.replace(&name, Vec::new());
         }
         for (name, row) in changes.apps {
-            let routes = instances::app_routes(view, &name, &row)?;
+            let own = instances::app_routes(view, &name, &row)?;
+            self.replace(&name, replication::routes(view, &name, own)?);
+        }
+        Ok(())
+    }
+
+    /// Replaces the routes of an app and of its further ports.
+    fn replace(&mut self, app: &Name, new: Vec<(Name, AppRoutes)>) {
+        for name in Port::ALL.map(|port| port.of(app)).iter().chain([app]) {
+            if self.apps.contains_key(name) && new.iter().all(|(kept, _)| kept != name) {
+                Arc::make_mut(&mut self.apps).remove(name);
+            }
+        }
+        for (name, routes) in new {
             if self.apps.get(&name).is_none_or(|old| **old != routes) {
                 Arc::make_mut(&mut self.apps).insert(name, Arc::new(routes));
             }
         }
-        Ok(())
     }
 }
 
@@ -109,14 +126,16 @@ pub struct ReplicaRoutes {
     node: NodeId,
     reader: Arc<dyn Reader>,
     proposer: Arc<dyn Proposer>,
+    cluster: Arc<dyn Cluster>,
     latest: Mutex<(Routing, Cursor)>,
     turn: AtomicUsize,
 }
 
 impl ReplicaRoutes {
-    pub fn new(node: NodeId, reader: Arc<dyn Reader>, proposer: Arc<dyn Proposer>) -> Self {
+    pub fn new(cluster: Arc<dyn Cluster>, reader: Arc<dyn Reader>, proposer: Arc<dyn Proposer>) -> Self {
         ReplicaRoutes {
-            node,
+            node: cluster.status().node,
+            cluster,
             reader,
             proposer,
             latest: Mutex::default(),
@@ -170,6 +189,10 @@ impl Routes for ReplicaRoutes {
 
     fn connects_through_nodes(&self) -> bool {
         self.reader.read(system::gate).feature_level >= deployments::FEATURE_LEVEL
+    }
+
+    fn servers(&self) -> Vec<NodeId> {
+        Vec::from_iter(self.cluster.status().leader)
     }
 
     fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>> {

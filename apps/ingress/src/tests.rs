@@ -41,7 +41,11 @@ impl Bed {
         let reach = Reach::new(
             NodeId(1),
             Arc::new(Alone),
-            Arc::new(crate::routes::ReplicaRoutes::new(NodeId(1), node.clone(), node)),
+            Arc::new(crate::routes::ReplicaRoutes::new(
+                node.clone(),
+                node.clone(),
+                node,
+            )),
         );
         let ingress = Ingress::new(settings, reach);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

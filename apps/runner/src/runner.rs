@@ -270,6 +270,7 @@ impl Runner {
                 fetching: Default::default(),
             },
             checker: Checker {
+                link: link.clone(),
                 platform: platform.clone(),
                 drivers: drivers.clone(),
                 ingress: ingress.clone(),

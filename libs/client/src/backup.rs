@@ -11,6 +11,7 @@ pub use onward_formats::backup::{
 mod table {
     pub(super) const APPS: u8 = 0x40;
     pub(super) const APP_DATA: u8 = 0x49;
+    pub(super) const PRIVATE_PORTS: u8 = 0x4e;
     pub(super) const APP_BACKUPS: u8 = 0x4f;
     pub(super) const FILE_CONTENT: u8 = 0x61;
 }
@@ -25,6 +26,7 @@ pub struct Contents {
     apps: BTreeSet<String>,
     apps_with_data: BTreeSet<String>,
     apps_with_backup: BTreeSet<String>,
+    ports: BTreeSet<String>,
 }
 
 impl Contents {
@@ -38,6 +40,7 @@ impl Contents {
             }
             [table::APPS, name @ ..] => self.apps.extend(app_name(name)),
             [table::APP_DATA, name @ ..] => self.apps_with_data.extend(app_name(name)),
+            [table::PRIVATE_PORTS, name @ ..] => self.ports.extend(app_name(name)),
             // The value starts with the number of retained backups.
             [table::APP_BACKUPS, name @ ..] if first_number(value).is_some_and(|count| count > 0) => {
                 self.apps_with_backup.extend(app_name(name));
@@ -56,7 +59,10 @@ impl Contents {
     /// The apps that have data but no backup of it. Data that a deleted app left behind does not count.
     pub fn apps_without_backup(&self) -> Vec<String> {
         let apps = self.apps_with_data.intersection(&self.apps);
-        apps.filter(|app| !self.apps_with_backup.contains(*app))
+        // The member of a replicated database that has the port of its keys holds the backups of all members.
+        let has_port = |app, port| self.ports.contains(&format!("{app}:{port}"));
+        let is_other_member = |app| has_port(app, "postgres") && !has_port(app, "store");
+        apps.filter(|app| !self.apps_with_backup.contains(*app) && !is_other_member(*app))
             .cloned()
             .collect()
     }

@@ -109,6 +109,7 @@ declare! {
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
     ADDON_UPGRADE = POST "/v1/apps/{app}/addons/{addon}/upgrade";
+    ADDON_SWITCH_OVER = POST "/v1/apps/{app}/addons/{addon}/switchover";
     ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
     ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";
 

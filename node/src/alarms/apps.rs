@@ -125,6 +125,17 @@ alarms! {
             .fix("view_backups", "View backups")
     }
 
+    /// A member of a replicated database has failed. Critical if the database accepts no writes.
+    ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, accepts_writes: bool }
+    ("addon_replicas", "apps", Varies, "addon-replication.md#failures") {
+        let state = if *accepts_writes { "has lost a member" } else { "has no primary with a synchronous standby" };
+        let names = Vec::from_iter(failed.iter().map(|member| format!("`{member}`"))).join(", ");
+        let members = if names.is_empty() { names } else { format!(" (not working: {names})") };
+        about(App, app, format!("add-on `{addon}` of app `{app}` {state}{members}"))
+            .command(": see ", format!("addon members {app} {addon}"))
+            .critical_if(!accepts_writes)
+    }
+
     /// An app's data directory is missing, empty or superseded.
     DirectoryUnusable { app: Name, node: NodeId, problem: Problem }
     ("data_directory", "apps", Critical, "app-data.md#data-directory-alarms") {

@@ -6,6 +6,7 @@ use onward_api_client::client::Client;
 use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Files, Member};
+use onward_statemachine::deployments::addons::replication::{self, Restart};
 use onward_statemachine::deployments::{agents, nodes};
 use onward_statemachine::upgrades::{self, Command, HOLDER, Phase, Progress, Step, Upgrade};
 use onward_statemachine::{Command as AnyCommand, Fault, Millis, NodeId, Span, View, files};
@@ -101,7 +102,7 @@ impl Coordinator {
                 problem: content::apply(pass, &*self.files, self.api.as_ref()).await?.err(),
             },
             Action::None => return Ok(None),
-            Action::Order(nodes) => Command::Order { nodes, after },
+            Action::Order(nodes) => return Ok(pass.read(|view| order(view, site, nodes))),
             Action::Wait(reason) if upgrade.waiting.as_ref() == Some(&reason) => return Ok(None),
             Action::Wait(reason) => Command::Wait { reason, after },
             Action::TimeOut(node) => fail(
@@ -144,6 +145,33 @@ impl Coordinator {
             && *now >= upgrade.phase_at.plus(delay_ms)
             && servers.iter().all(|server| server.is_ready)
     }
+}
+
+/// Orders the nodes once no replicated database needs them. A rollback does not wait.
+fn order(view: &dyn View, site: &Site<'_>, mut nodes: Vec<NodeId>) -> Result<Option<AnyCommand>, Fault> {
+    let Site { upgrade, now, .. } = *site;
+    let after = upgrade.modified;
+    let since = site
+        .steps
+        .values()
+        .map(|step| step.at)
+        .fold(upgrade.phase_at, Ord::max);
+    let since = since.plus(upgrade.options.canary_ms).min(now);
+    let mut needed = replication::before_restart(view, &nodes, since, now)?;
+    // A rack may have several members of one database.
+    if matches!(needed, Some(Restart::Wait(_))) && nodes.len() > 1 {
+        nodes.truncate(1);
+        needed = replication::before_restart(view, &nodes, since, now)?;
+    }
+    Ok(match needed {
+        Some(Restart::SwitchOver(id, to)) => Some(replication::Command::SwitchOver { to: Some(to) }.on(&id)),
+        Some(Restart::Wait(id)) if upgrade.phase != Phase::RollingBack => {
+            let reason = format!("{id} still needs its member on node {}", nodes[0]);
+            (upgrade.waiting.as_ref() != Some(&reason))
+                .then_some(AnyCommand::Upgrades(Command::Wait { reason, after }))
+        }
+        _ => Some(AnyCommand::Upgrades(Command::Order { nodes, after })),
+    })
 }
 
 /// The manifest may need the release's feature level.

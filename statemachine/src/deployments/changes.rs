@@ -107,6 +107,14 @@ impl Affected {
                 .extend(apps::children(view, &owner)?.into_iter().map(|(child, _)| child));
             self.apps.insert(owner);
         }
+        // The routes and the placement of a member depend on the others.
+        for app in self.apps.clone() {
+            if let Some(id) = addons::served_by(view, &app)?
+                && let Some(row) = addons::replication::get(view, &id)?
+            {
+                self.apps.extend(row.apps().cloned());
+            }
+        }
         let mut found = BTreeMap::new();
         let mut removed = Vec::new();
         for name in self.apps {

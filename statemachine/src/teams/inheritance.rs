@@ -8,12 +8,22 @@ use crate::core::{Fault, Stop, View};
 use crate::deployments::addons;
 use crate::deployments::apps::{self, Name};
 
-/// The app that an event derives, and the app that it is derived from.
-fn derivation(event: &Logged) -> Option<(&Name, &Name)> {
+/// The apps that an event derives, each with the app that it is derived from.
+fn derivations(event: &Logged) -> Vec<(&Name, &Name)> {
     match event {
-        Logged::Apps(apps::Event::Set { name, spec }) => Some((name, &spec.delivery.parent.as_ref()?.app)),
-        Logged::Addons(addons::Event::Assigned { id, service }) => Some((&service.app, &id.app)),
-        _ => None,
+        Logged::Apps(apps::Event::Set { name, spec }) => {
+            Vec::from_iter(spec.delivery.parent.as_ref().map(|parent| (name, &parent.app)))
+        }
+        Logged::Addons(addons::Event::Assigned { id, service }) => vec![(&service.app, &id.app)],
+        Logged::Addons(addons::Event::Replication {
+            event: addons::replication::Event::Formed { members, .. },
+            ..
+        }) => members
+            .iter()
+            .skip(1)
+            .map(|member| (member, &members[0]))
+            .collect(),
+        _ => Vec::new(),
     }
 }
 
@@ -24,7 +34,7 @@ pub(crate) fn inherited(
     events: &[Logged],
 ) -> Result<Vec<Event>, Stop<Refusal>> {
     let mut assigned = Vec::new();
-    for (app, parent) in events.iter().filter_map(derivation) {
+    for (app, parent) in events.iter().flat_map(derivations) {
         let team = team_of(after, parent)?;
         if team_of(after, app)? == team {
             continue;

@@ -189,6 +189,7 @@ async fn metrics(app: App) -> Answer {
             .flat_map(|programs| programs.metrics()),
     );
     all.extend(app.dependencies.etcd_metrics.iter().flat_map(|metrics| metrics()));
+    all.extend(app.dependencies.databases.iter().flat_map(|it| it.metrics()));
     all.extend(crate::deployments::jobs::tasks::metrics(&app));
     all.extend(crate::deployments::figures::metrics(&app));
     all.extend(app.dependencies.agents.iter().flat_map(|agents| agents.metrics()));

@@ -57,6 +57,14 @@ codes!(data::Refusal {
     OtherKind => 409 "app_data_other_kind",
     /// A part of an incremental backup expired while the backup was being added.
     PackMissing => 409 "app_data_pack_missing",
+    /// Only the service app of a replicated database can be restored.
+    IsMember => 409 "app_data_is_member",
+    /// A replicated database cannot be restored while its service app lacks the latest commits.
+    MemberBehind => 409 "app_data_member_behind",
+    /// The node already has a member of the same database.
+    MemberOnNode => 409 "app_data_member_on_node",
+    /// Only a standby that has fallen behind a running primary can be rebuilt.
+    NotRebuildable => 409 "app_data_not_rebuildable",
 });
 
 impl ConvertFrom<data::Data> for Data {
@@ -121,6 +129,7 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::BaseAdded(base) => ("recoverable", Some(base.backup)),
         DirectoryEvent::WalArchived(_) => ("log_archived", None),
         DirectoryEvent::PacksDistrusted { .. } => ("full_backup_due", None),
+        DirectoryEvent::Rebuilding => ("rebuilding", None),
         DirectoryEvent::ChainClosed => ("log_ended", None),
         DirectoryEvent::WalExpired { .. } => ("log_expired", None),
         DirectoryEvent::ReplayPlanned(replay) => {

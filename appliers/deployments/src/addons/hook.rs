@@ -14,7 +14,7 @@ const VARIABLES_MAX: usize = 32;
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
 /// The files that the built-in hooks source. A deployed hook is one file.
-const INCLUDED: [(&str, &str); 4] = [
+const INCLUDED: [(&str, &str); 5] = [
     ("common.sh", include_str!("../../hooks/common.sh")),
     (
         "postgres-import.sh",
@@ -23,6 +23,10 @@ const INCLUDED: [(&str, &str); 4] = [
     (
         "postgres-backup.sh",
         include_str!("../../hooks/postgres-backup.sh"),
+    ),
+    (
+        "postgres-replicas.sh",
+        include_str!("../../hooks/postgres-replicas.sh"),
     ),
     (
         "postgres-upgrade.sh",

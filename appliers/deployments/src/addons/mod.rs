@@ -5,11 +5,13 @@
 
 mod hook;
 mod load;
+mod members;
 mod operations;
 mod orphans;
 mod plan;
 mod provision;
 mod service;
+pub(crate) mod store;
 mod upgrade;
 mod variables;
 mod verify;

@@ -12,7 +12,7 @@ use onward_runner_host::data::Store;
 use onward_runner_host::hooks::OUTPUT_BYTES_MAX;
 use onward_runner_host::logs::with_tail;
 use onward_runner_host::processes::exit;
-use onward_statemachine::deployments::addons::{self, Addon, Report, Service};
+use onward_statemachine::deployments::addons::{self, Addon, Report, Service, replication};
 use onward_statemachine::deployments::{agents, apps, data, instances};
 use onward_statemachine::{Command, NodeId, Outcome, Refusal, secrets};
 use std::sync::Arc;
@@ -171,6 +171,10 @@ impl Operations {
     }
 }
 
+fn give_up(app: &apps::Name) -> Command {
+    Command::AppData(data::Command::GiveUp { app: app.clone() })
+}
+
 /// Whether the options have made the service app invalid.
 fn is_invalid_spec(refusal: &Refusal) -> bool {
     match refusal {
@@ -191,7 +195,6 @@ impl Operation<'_> {
     /// Does the task's work, and returns the commands that record it, or the reason to show to the app's developers.
     async fn commands(&self) -> Result<Vec<Command>, String> {
         let id = self.task.id.clone();
-        let give_up = |app: &apps::Name| Command::AppData(data::Command::GiveUp { app: app.clone() });
         Ok(match (&self.task.action, &self.row.service) {
             (Action::Remove, _) => vec![Command::Addons(addons::Command::Remove { id, abandon: false })],
             (Action::Assign, _) => self.assign().await?,
@@ -203,26 +206,39 @@ impl Operation<'_> {
                         name: service.secret(),
                     }),
                 ];
-                if self.pass.read(|view| data::get(view, &service.app)).is_some() {
-                    commands.push(give_up(&service.app));
-                }
-                // Moves and restores may have left copies on other nodes.
-                for copy in self
-                    .pass
-                    .read(|view| data::directories(view, &service.app))
-                    .copies
+                commands.extend(self.delete_directories(&service.app));
+                commands
+            }
+            (Action::Dissolve, Some(service)) => {
+                let mut commands = vec![replication::Command::Dissolve.on(&id)];
+                if !self.row.is_removing()
+                    && self
+                        .pass
+                        .read(|view| apps::get(view, &service.app))
+                        .is_some_and(|it| it.running)
                 {
-                    let is_member = self.pass.status.servers().any(|it| it.id == copy.node);
-                    let has_left =
-                        !is_member && self.pass.read(|view| agents::get(view, copy.node)).is_none();
-                    commands.push(
-                        data::DirectoryCommand::Delete {
-                            id: copy.id(),
-                            has_left,
-                        }
-                        .on(&service.app),
-                    );
+                    // A replica that is starting would wait for its group.
+                    commands.push(Command::Instances(instances::Command::Deploy {
+                        app: service.app.clone(),
+                        reference: None,
+                    }));
                 }
+                commands
+            }
+            (Action::ReportPatroniFailure, Some(service)) => {
+                return Err(format!(
+                    "the server does not start under Patroni; see `onward app failures {}`",
+                    service.app
+                ));
+            }
+            (Action::DeleteMember(name), _) => vec![Command::Apps(apps::Command::Delete {
+                name: name.clone(),
+                expect: None,
+            })],
+            (Action::ForgetMember(member), _) => {
+                let mut commands = self.delete_directories(member);
+                let member = member.clone();
+                commands.push(replication::Command::Forget { member }.on(&id));
                 commands
             }
             (Action::ResetPassword, Some(service)) => {
@@ -257,6 +273,19 @@ impl Operation<'_> {
                 ));
             }
         })
+    }
+
+    /// The commands that delete all directories of a deleted app. Moves and restores may have left copies on other nodes.
+    fn delete_directories(&self, app: &apps::Name) -> Vec<Command> {
+        let data = self.pass.read(|view| data::get(view, app));
+        let mut commands = Vec::from_iter(data.map(|_| give_up(app)));
+        for copy in self.pass.read(|view| data::directories(view, app)).copies {
+            let is_member = self.pass.status.servers().any(|it| it.id == copy.node);
+            let has_left = !is_member && self.pass.read(|view| agents::get(view, copy.node)).is_none();
+            let id = copy.id();
+            commands.push(data::DirectoryCommand::Delete { id, has_left }.on(app));
+        }
+        commands
     }
 
     pub(super) fn report(&self, report: Report) -> Command {

@@ -1,5 +1,7 @@
 //! A pure function from the state of add-ons to the next task for each.
 
+use super::members::wants_group;
+use onward_statemachine::deployments::addons::replication::{self, Group, Retired};
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
@@ -14,6 +16,8 @@ use std::fmt;
 const UNASSIGNED_MS: u64 = 60_000;
 /// How long a removal waits for the node that has the data to delete it.
 const DELETION_MS: u64 = 60_000;
+/// How long the service app may take to stop, and to start again under Patroni. The database is down meanwhile.
+const PATRONI_START_MS: u64 = 120_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Snapshot {
@@ -38,6 +42,19 @@ struct Entry {
     load: Option<Revision>,
     verifying: Option<data::Verifying>,
     is_backing_up: bool,
+    is_restoring: bool,
+    group: Option<Box<Group>>,
+    /// Whether it has a group and should not, or the reverse.
+    needs_regrouping: bool,
+    retired: Vec<RetiredMember>,
+}
+
+#[derive(Debug)]
+struct RetiredMember {
+    row: Retired,
+    /// Whether its app is being deleted; `None` once that is gone.
+    is_deleting: Option<bool>,
+    has_data: bool,
 }
 
 #[derive(Debug)]
@@ -118,7 +135,11 @@ fn wanted(view: &dyn View, deploying: &mut Deploying) -> Result<Vec<Id>, Fault> 
                 app: app.clone(),
                 kind: kind.clone(),
             };
-            let is_due = addons::get(view, &id)?.is_none_or(|addon| is_retried(&addon, *began));
+            let lacks_replicas =
+                addons::lacks_replicas(view, &id, addons::configuration(view, &id)?.wanted())?;
+            let is_due = addons::get(view, &id)?.is_none_or(|addon| {
+                is_retried(&addon, *began) || (lacks_replicas && addon.requested < *began)
+            });
             if is_due && addons::check_add(view, &id)?.is_none() {
                 wanted.push(id);
             }
@@ -155,6 +176,10 @@ impl Entry {
             load: None,
             verifying: None,
             is_backing_up: false,
+            is_restoring: false,
+            group: None,
+            needs_regrouping: false,
+            retired: Vec::new(),
         };
         if let Some(service) = &entry.row.service {
             entry.has_password =
@@ -166,6 +191,18 @@ impl Entry {
             entry.verifying = directories.verifying;
             entry.is_backing_up = data::backups(view, &service.app)?.asked.is_some();
             entry.load = due.map(|it| it.since);
+            let replication = replication::get(view, &entry.id)?.unwrap_or_default();
+            entry.group = replication.group.map(Box::new);
+            entry.is_restoring = entry.group.is_some() && directories.operation.is_some();
+            entry.needs_regrouping =
+                entry.group.is_some() != wants_group(&addons::configuration(view, &entry.id)?);
+            for row in replication.retired {
+                entry.retired.push(RetiredMember {
+                    is_deleting: apps::get(view, &row.app)?.map(|app| app.deleting),
+                    has_data: !data::directories(view, &row.app)?.copies.is_empty(),
+                    row,
+                });
+            }
         }
         Ok(entry)
     }
@@ -228,6 +265,11 @@ pub(super) enum Action {
     DeleteService,
     DeleteData,
     Forget,
+    Dissolve,
+    ReportPatroniFailure,
+    DeleteMember(Name),
+    /// Delete the data of a retired member, and its record.
+    ForgetMember(Name),
 }
 
 impl fmt::Display for Task {
@@ -254,7 +296,16 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
     let acts_for = |other: NodeId| other == node || leads && snapshot.agents.contains(&other);
     for entry in snapshot.entries.values() {
         let of_leader = if leads { leader_action(entry, now) } else { None };
-        for action in of_leader.into_iter().chain(local_action(entry, acts_for)) {
+        let retirements = entry
+            .retired
+            .iter()
+            .filter(|_| leads)
+            .filter_map(|it| retirement(entry, it));
+        for action in of_leader
+            .into_iter()
+            .chain(retirements)
+            .chain(local_action(entry, acts_for))
+        {
             tasks.push(Task {
                 id: entry.id.clone(),
                 requested: entry.row.requested,
@@ -263,6 +314,19 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
         }
     }
     tasks
+}
+
+fn retirement(entry: &Entry, member: &RetiredMember) -> Option<Action> {
+    let is_removing = entry.row.is_removing();
+    let active = entry.service_app.as_ref().and_then(|app| app.active.as_ref());
+    let app = member.row.app.clone();
+    match member.is_deleting {
+        _ if !is_removing && active.is_none_or(|it| it.since <= member.row.after) => None,
+        Some(is_deleting) => (!is_deleting).then_some(Action::DeleteMember(app)),
+        None => {
+            (is_removing || member.row.is_redundant || !member.has_data).then_some(Action::ForgetMember(app))
+        }
+    }
 }
 
 fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Action> {
@@ -280,7 +344,8 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
     }
     let is_due = match entry.row.state {
         State::Ready { instance } => {
-            !service.is_external() && (instance != active.since || entry.row.failure.is_some())
+            !service.is_external()
+                && (instance != active.since || entry.row.failure.is_some() || entry.needs_regrouping)
         }
         _ => true,
     };
@@ -289,6 +354,7 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
     if !is_due
         || !entry.has_password
         || entry.is_backing_up
+        || entry.is_restoring
         || (entry.row.failure.is_some() && verify.is_some())
     {
         return verify;
@@ -302,6 +368,8 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
     if let State::Removing { is_on_server } = row.state {
         return match &entry.service_app {
             _ if is_on_server => Some(Action::Drop),
+            _ if entry.group.is_some() => Some(Action::Dissolve),
+            _ if !entry.retired.is_empty() => None,
             Some(app) => (!app.is_deleting).then_some(Action::DeleteService),
             None => (entry.data.is_none() || age_ms > DELETION_MS).then_some(Action::Forget),
         };
@@ -323,6 +391,17 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
     };
     if !entry.has_password {
         return Some(Action::ResetPassword);
+    }
+    // The service app may be unable to start as a member, and so to run `ensure`.
+    if let Some(group) = &entry.group
+        && entry.service_app.as_ref().is_none_or(|app| app.active.is_none())
+    {
+        let has_started = group.keys.contains_key(replication::INITIALIZE);
+        if entry.needs_regrouping && (group.is_orphaned() || !group.is_strict) {
+            return Some(Action::Dissolve);
+        } else if !has_started && now.since(group.changed_at) > PATRONI_START_MS {
+            return Some(Action::ReportPatroniFailure);
+        }
     }
     if service.is_external() && row.state == State::Creating && entry.service_app.is_none() {
         return Some(Action::Ensure(None));
@@ -378,6 +457,10 @@ mod tests {
             load: None,
             verifying: None,
             is_backing_up: false,
+            is_restoring: false,
+            group: None,
+            needs_regrouping: false,
+            retired: Vec::new(),
         }
     }
 

@@ -32,6 +32,7 @@ impl Operation<'_> {
     }
 
     fn check_options(&self, hook: &AddonHook, is_external: bool) -> Result<(), String> {
+        self.check_replicas(hook, is_external)?;
         let options = self.options();
         let is_for_server =
             options.version.is_some() || options.memory_mib.is_some() || !options.settings.is_empty();
@@ -63,6 +64,13 @@ impl Operation<'_> {
         let server_secret = self.node.config.get().addon_servers.get(kind).cloned();
         self.check_options(&hook, server_secret.is_some())?;
         match &server_secret {
+            None if self.options().is_replicated() => {
+                self.check_nodes()?;
+                if self.image(&hook).await?.is_none() {
+                    let checked = hook.command("check-replicas").run().await;
+                    checked.map_err(|why| last_line(&why).to_owned())?;
+                }
+            }
             None => drop(self.image(&hook).await?),
             Some(name) if self.pass.read(|view| secrets::get(view, name)).is_none() => {
                 return Err(format!(
@@ -108,7 +116,7 @@ impl Operation<'_> {
             (Err(_), Some(image)) if has_containers => Ok(Some(image)),
             (Err(why), _) => Err(format!(
                 "Onward cannot run this `{kind}` server: {}",
-                why.lines().last().unwrap_or_default().trim()
+                last_line(&why)
             )),
         }
     }
@@ -176,6 +184,10 @@ impl Operation<'_> {
             .read(|view| failed_deploy(view, &service.app, self.task.requested))
         {
             return Err(format!("the server does not start with these options: {reason}"));
+        } else if let Some(member) = self.failed_member() {
+            return Err(format!(
+                "member `{member}` does not work, so the others cannot restart; see `onward addon members`"
+            ));
         } else if wanted.is_contained() != running.is_contained() {
             return Err("an add-on that runs without a container cannot change to an image".to_owned());
         } else if !service.is_external() && wanted.container.base_image == running.container.base_image {
@@ -185,6 +197,7 @@ impl Operation<'_> {
             words.extend(variables.iter().map(String::as_str).chain(["./hook", "check"]));
             self.run_in_instance(service, &words, None).await?;
         }
+        self.hand_over(&service.app).await;
         let has_gap = archives(&wanted) != archives(&running);
         let mut commands = self.deploy_with_hook(service, wanted, row.modified).await?;
         if has_gap {
@@ -237,10 +250,16 @@ impl Operation<'_> {
         let hook = self.hook().ok();
         if let Some(hook) = &hook {
             self.check_options(hook, service.is_external())?;
+            if let Some(commands) = self.dissolve(service).await? {
+                return Ok(commands);
+            }
             if let Some(commands) = self.upgrade(service, hook).await? {
                 return Ok(commands);
             }
             if let Some(commands) = self.redeploy(service, hook).await? {
+                return Ok(commands);
+            }
+            if let Some(commands) = self.deploy_members(service).await? {
                 return Ok(commands);
             }
         }
@@ -252,8 +271,8 @@ impl Operation<'_> {
             ran.map_err(|how| format!("the hook's `ensure` failed: {how}"))?
         };
         let credentials = Credentials {
-            password: stored.password.clone(),
             variables: parse_variables(&output)?,
+            ..stored.clone()
         };
         let is_changed = credentials != stored;
         let mut commands = if is_changed {
@@ -277,6 +296,9 @@ impl Operation<'_> {
                 app: service.app.clone(),
                 reference: None,
             }));
+            return Ok(commands);
+        }
+        if let Some(commands) = self.form(service, &credentials).await? {
             return Ok(commands);
         }
         if self.configuration.upgrade.is_some() {
@@ -326,6 +348,10 @@ impl Operation<'_> {
         }
         Ok(String::from_utf8_lossy(&exit.output).into_owned())
     }
+}
+
+fn last_line(text: &str) -> &str {
+    text.lines().last().unwrap_or_default().trim()
 }
 
 fn running_spec(view: &dyn View, app: &apps::Name) -> Result<Option<apps::Spec>, Fault> {

@@ -3,19 +3,24 @@
 use super::plan::is_retried;
 use onward_node::{CallError, Unsealed};
 use onward_runner::{AddonReadiness, private_name};
+use onward_runner_drivers::process::STOPS_CHILDREN;
+use onward_statemachine::deployments::addons::replication::{self, Port};
 use onward_statemachine::deployments::addons::{self, Id, Refusal, Service, State};
 use onward_statemachine::deployments::apps::{Name, Spec};
-use onward_statemachine::deployments::instances;
-use onward_statemachine::{Fault, Revision, View};
+use onward_statemachine::deployments::{data, instances};
+use onward_statemachine::{Fault, Revision, View, recovery};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The content of an add-on's secret, which is stored as JSON.
-#[derive(Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Credentials {
     pub(super) password: String,
     /// What `ensure` printed.
     pub(super) variables: BTreeMap<String, String>,
+    /// By which the members of a replicated database recognize each other. The app does not get it.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub(super) group_password: String,
 }
 
 impl Credentials {
@@ -68,6 +73,16 @@ pub(crate) fn readiness(
     let unready = rows
         .iter()
         .find(|(_, row)| row.state == State::Creating && row.variables.is_empty());
+    for (id, row) in rows.iter().filter(|_| unready.is_none()) {
+        let configuration = addons::configuration(view, id)?;
+        if addons::lacks_replicas(view, id, &configuration.applied)? {
+            let is_refused = row.requested > rollout && configuration.requested.is_none();
+            return Ok(match configuration.error.filter(|_| is_refused) {
+                Some(reason) => AddonReadiness::Failed(format!("cannot replicate {id}: {reason}")),
+                None => AddonReadiness::Waiting(id.kind.clone()),
+            });
+        }
+    }
     Ok(match unready {
         None => AddonReadiness::Ready(rows.into_keys().map(|id| id.kind).collect()),
         Some((id, row)) => match &row.failure {
@@ -83,8 +98,64 @@ pub(crate) fn readiness(
 pub(crate) enum Sources {
     /// Its add-ons, newest first, so that an older add-on keeps a variable that two of them set.
     Owner(Vec<Service>),
-    /// It is the service app of this add-on, at this private port.
-    Service(Service, Option<u16>),
+    /// It runs this add-on, which is at this private port.
+    Service(Service, Option<u16>, Role),
+}
+
+pub(crate) enum Role {
+    /// With the variables of an add-on that was replicated, if it was.
+    Alone(Vec<(&'static str, String)>),
+    Member(Vec<(&'static str, String)>),
+    Retired,
+}
+
+impl Role {
+    fn read(view: &dyn View, service: &Name, app: &Name) -> Result<Self, Fault> {
+        let shared = replication::ports_of(view, service)?;
+        let own = replication::ports_of(view, app)?;
+        let variable = |name, port: Option<&u16>| port.map(|port| (name, port.to_string()));
+        let mut variables = Vec::from_iter(variable("ADDON_STANDBY_PORT", shared.get(&Port::Standbys)));
+        // Only the service app ever runs without the others.
+        let group = if app == service {
+            replication::working_group(view, app)?
+        } else {
+            replication::group_of(view, app)?
+        };
+        let Some((_, group)) = group else {
+            if app != service {
+                return Ok(Role::Retired);
+            }
+            variables.extend(known_through(view, service)?.map(|it| ("ADDON_KNOWN_THROUGH", it.to_string())));
+            return Ok(Role::Alone(variables));
+        };
+        variables.extend(variable("ADDON_STORE_PORT", shared.get(&Port::Store)));
+        variables.extend(variable("ADDON_MEMBER_PORT", own.get(&Port::Postgres)));
+        variables.extend(variable("ADDON_PATRONI_PORT", own.get(&Port::Patroni)));
+        variables.extend([
+            ("ADDON_GROUP", group.formed.to_string()),
+            ("ADDON_GROUP_VERSION", group.version.clone()),
+            ("ADDON_MEMBER", app.to_string()),
+            // A standby whose processes all get the signal may never finish its shutdown.
+            (STOPS_CHILDREN, "yes".to_owned()),
+        ]);
+        if app == service && !group.keys.contains_key(replication::INITIALIZE) {
+            variables.push(("ADDON_SEEDS", "yes".to_owned()));
+        }
+        Ok(Role::Member(variables))
+    }
+}
+
+/// The last revision before a restore of the cluster, unless a user has since changed the add-on or chosen its data. A directory
+/// that joined a group after that revision may lack commits that other members have.
+fn known_through(view: &dyn View, service: &Name) -> Result<Option<Revision>, Fault> {
+    let directories = data::directories(view, service)?;
+    let row = addons::served_by(view, service)?.map_or(Ok(None), |id| addons::get(view, &id))?;
+    let Some(row) = row.filter(|_| directories.operation.is_none()) else {
+        return Ok(None);
+    };
+    let decided = row.requested.max(directories.replaced);
+    let skips = recovery::skips(view)?;
+    Ok(skips.range(decided..).map(|(_, shared)| *shared).min())
 }
 
 impl Sources {
@@ -92,8 +163,9 @@ impl Sources {
         if let Some(id) = addons::served_by(view, app)?
             && let Some(service) = addons::get(view, &id)?.and_then(|row| row.service)
         {
-            let port = instances::private_ports_of(view, app)?.map(|ports| ports.port);
-            return Ok(Sources::Service(service, port));
+            let port = instances::private_ports_of(view, &service.app)?.map(|ports| ports.port);
+            let role = Role::read(view, &service.app, app)?;
+            return Ok(Sources::Service(service, port, role));
         }
         let mut rows = addons::of_app(view, app)?;
         rows.retain(|(_, row)| !row.is_removing() && !row.variables.is_empty());
@@ -106,7 +178,7 @@ impl Sources {
     pub(crate) fn secrets(&self) -> Vec<String> {
         match self {
             Sources::Owner(services) => services.iter().map(Service::secret).collect(),
-            Sources::Service(service, _) => vec![service.secret()],
+            Sources::Service(service, ..) => vec![service.secret()],
         }
     }
 
@@ -130,8 +202,24 @@ impl Sources {
                     }
                 }
             }
-            Sources::Service(service, port) => {
+            Sources::Service(service, port, role) => {
                 let credentials = credentials(service)?;
+                let (Role::Alone(variables) | Role::Member(variables)) = role else {
+                    return Err(CallError::permanent(
+                        "the app is no longer a member of its database",
+                    ));
+                };
+                env.extend(
+                    variables
+                        .iter()
+                        .map(|(name, value)| ((*name).to_owned(), value.clone())),
+                );
+                if let Role::Member(_) = role {
+                    env.insert(
+                        "ADDON_GROUP_PASSWORD".to_owned(),
+                        credentials.group_password.clone(),
+                    );
+                }
                 env.extend(
                     credentials
                         .of_hook(service)

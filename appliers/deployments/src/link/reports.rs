@@ -2,6 +2,7 @@
 
 use super::queries::files_quota;
 use onward_runner::{Report, StepId};
+use onward_statemachine::deployments::addons::replication;
 use onward_statemachine::deployments::apps::{self, Findings, Name};
 use onward_statemachine::deployments::data::{self, BackupCommand, DirectoryCommand};
 use onward_statemachine::deployments::instances::{self, Fence};
@@ -171,10 +172,14 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             directory,
             batch,
             size,
-        } => Command::Batch(vec![
-            hold(view, &app, batch.digest, size)?,
-            DirectoryCommand::ArchiveWal { directory, batch }.on(&app),
-        ]),
+        } => {
+            // The service app holds the archive of all members.
+            let app = replication::group_of(view, &app)?.map_or(app, |(_, group)| group.service().clone());
+            Command::Batch(vec![
+                hold(view, &app, batch.digest, size)?,
+                DirectoryCommand::ArchiveWal { directory, batch }.on(&app),
+            ])
+        }
         Report::BackupTaken {
             app,
             requested: asked,

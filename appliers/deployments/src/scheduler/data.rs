@@ -242,7 +242,13 @@ impl Step<'_, '_> {
         let failure = app.backups.failure.as_ref().filter(|(at, _)| is_due_at(*at));
         let is_due =
             is_due_at(observed.now) && failure.is_none_or(|(at, _)| observed.now.since(*at) >= AGAIN_MS);
-        if !(app.running && app.backup.failover && !app.is_external && has_failed && is_due) {
+        if !(app.running
+            && app.backup.failover
+            && !app.is_external
+            && app.member.is_none()
+            && has_failed
+            && is_due)
+        {
             return None;
         }
         let backup = Some(app.directories.failover_backup(&app.backups)?.number);
@@ -269,6 +275,9 @@ impl Step<'_, '_> {
                     node: home,
                 });
             }
+            return None;
+        }
+        if super::members::successor(self.planner, name, app).is_some() {
             return None;
         }
         let Some(node) = self.destination() else {
@@ -299,6 +308,11 @@ impl Step<'_, '_> {
             !addon.has_been_ready()
                 || (addon.state == addons::State::Creating && addon.failure.is_none())
                 || self.app.rollout.is_some()
+                || self
+                    .app
+                    .member
+                    .as_ref()
+                    .is_some_and(|it| !it.group.accepts_writes())
         })
     }
 
@@ -339,7 +353,10 @@ impl Step<'_, '_> {
         let lacks_base = app.backup.run.is_some()
             && app.directories.lacks_base_since().is_some()
             && !app.directories.archives_in_vain(&app.backups);
-        let covered_at = stored_at.filter(|at| !lacks_base && imported.is_none_or(|it| it.at <= *at));
+        // A failed primary may have taken WAL with it that the new one no longer has.
+        let failed_over_at = app.member.as_ref().and_then(|it| it.group.failed_over_at);
+        let changed_at = imported.map(|it| it.at).max(failed_over_at);
+        let covered_at = stored_at.filter(|at| !lacks_base && changed_at <= Some(*at));
         let retry_ms = if covered_at.is_some() { RETRY_MS } else { AGAIN_MS };
         let retry_at = failed_at.map(|at| at.plus(every_ms.min(retry_ms)));
         let due = covered_at.map(|at| at.plus(every_ms)).max(retry_at);

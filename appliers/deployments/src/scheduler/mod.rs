@@ -3,6 +3,7 @@
 mod builders;
 mod data;
 mod liveness;
+mod members;
 mod placement;
 mod plan;
 mod queues;

@@ -108,6 +108,9 @@ impl<'a> Placer<'a> {
         if self.is_spared(node) {
             return Err(Exclusion::Server);
         }
+        if app.member.as_ref().is_some_and(|it| it.taken.contains(&node)) {
+            return Err(Exclusion::Member);
+        }
         self.nodes.fit(node, app.requirements, selector)
     }
 
@@ -262,6 +265,9 @@ impl<'a> Placer<'a> {
         };
         for (&node, &replicas) in &staying {
             domains(node, replicas);
+        }
+        for &node in app.member.iter().flat_map(|it| &it.taken) {
+            domains(node, 1);
         }
         let mut groups: BTreeMap<(usize, usize), Group> = BTreeMap::new();
         for node in candidates {

@@ -174,6 +174,7 @@ impl Planner<'_> {
             self.plan_instances(name, app);
         }
         super::data::plan(self, name, app);
+        super::members::plan(self, name, app);
         self.plan_jobs(name, app);
         queues::plan(self, name, app);
         let is_settled = size(&self.plan) == before

@@ -95,6 +95,10 @@ impl Routes for NeverWakes {
         None
     }
 
+    fn servers(&self) -> Vec<onward_statemachine::NodeId> {
+        Vec::new()
+    }
+
     fn connects_through_nodes(&self) -> bool {
         true
     }

@@ -16,6 +16,7 @@ use std::time::{Duration, SystemTime};
 const SPOOL: &str = "wal";
 /// Has a `.ready` file for each WAL file that the hook has yet to put there.
 const STATUS: &str = "postgres/data/pg_wal/archive_status";
+const STANDBY_SIGNAL: &str = "postgres/data/standby.signal";
 /// The hook writes this file when a backup that WAL can advance is consistent.
 const BASE_MARKER: &str = "backup/consistent";
 const BATCH_FILES_MAX: usize = 16;
@@ -42,13 +43,21 @@ pub fn backlog(data: &Path) -> Duration {
     if !data.join(SPOOL).exists() {
         return Duration::ZERO;
     }
-    let waiting = files(SPOOL).chain(files(STATUS)).filter(|it| {
-        it.path()
-            .extension()
-            .is_some_and(|it| it == "gz" || it == "ready")
-    });
+    // A standby archives nothing, whatever its status files say.
+    let is_primary = !data.join(STANDBY_SIGNAL).exists();
+    let waiting = files(SPOOL)
+        .chain(files(STATUS).filter(|_| is_primary))
+        .filter(|it| {
+            it.path()
+                .extension()
+                .is_some_and(|it| it == "gz" || it == "ready")
+        });
+    let age = |about: Metadata| {
+        let changed = SystemTime::UNIX_EPOCH + Duration::from_secs(u64::try_from(about.ctime()).ok()?);
+        changed.elapsed().ok()
+    };
     waiting
-        .filter_map(|it| it.metadata().ok()?.modified().ok()?.elapsed().ok())
+        .filter_map(|it| age(it.metadata().ok()?))
         .max()
         .unwrap_or_default()
 }

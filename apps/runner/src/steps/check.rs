@@ -6,7 +6,7 @@ use crate::failure::Failure;
 use crate::health::{self, Unhealthy};
 use crate::platform::Platform;
 use crate::scratch::Scratch;
-use crate::{LocalIngress, Settings};
+use crate::{Link, LocalIngress, Settings};
 use onward_node::Live;
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry, wrong_address};
 use onward_runner_host::logs::without_output;
@@ -26,6 +26,7 @@ const OWN_PORT_TIMEOUT: Duration = Duration::from_secs(10);
 const OWN_PORT_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(crate) struct Checker {
+    pub(crate) link: Arc<dyn Link>,
     pub(crate) platform: Arc<dyn Platform>,
     pub(crate) drivers: Arc<Registry>,
     pub(crate) ingress: Arc<dyn LocalIngress>,
@@ -73,7 +74,9 @@ impl Checker {
         };
         let settled_elsewhere = async {
             // Reported once in a deploy: the next attempt gets its full time, in case the app opens more ports.
-            if is_retry || !matches!(rollout.map(|it| &it.kind), Some(Kind::Deploy { .. })) {
+            // A database member listens only for Patroni until it is cloned.
+            let is_addon = self.link.assignment().serves_addon(&id.app);
+            if is_retry || is_addon || !matches!(rollout.map(|it| &it.kind), Some(Kind::Deploy { .. })) {
                 std::future::pending::<()>().await;
             }
             wrong_address::settled(&self.drivers, &handle).await

@@ -177,7 +177,7 @@ pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Resu
 
 /// Writes a dump to a file or to standard output, and returns its size.
 async fn dump(session: &mut Session<'_>, target: &Target, mut file: Option<&mut File>) -> Result<u64> {
-    let service = target.running_service_app(session).await?;
+    let service = target.running_primary(session).await?;
     session.output.message(&format!("exporting {target}"));
     let which = WhichInstance::default();
     let (mut input, mut command) = session

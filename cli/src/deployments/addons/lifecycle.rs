@@ -340,6 +340,10 @@ pub(super) async fn settle(
 fn step(addon: &Addon) -> String {
     match (addon.state, &addon.database) {
         (AddonState::Removing, _) => "removing".to_owned(),
+        _ if !addon.members.is_empty() => {
+            let roles = addon.members.iter().map(|member| member.role.as_str());
+            format!("starting its members ({})", Vec::from_iter(roles).join(", "))
+        }
         _ if !addon.variables.is_empty() => "applying its configuration".to_owned(),
         (_, None) => "selecting a server".to_owned(),
         (_, Some(database)) if addon.external => format!("setting up {database} on the site's server"),

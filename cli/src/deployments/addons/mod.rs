@@ -2,14 +2,16 @@
 
 mod dumps;
 mod lifecycle;
+mod members;
 mod options;
 mod restore;
 mod upgrade;
 
+use super::declare::has_code;
 use super::logs::{self, LogOptions};
 use super::reason::brief;
 use super::{backups, exec};
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples, printable};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples, printable, size};
 use clap::Args;
 use onward_api_client::client::Client;
 use onward_api_client::wire::Stamped;
@@ -33,6 +35,7 @@ commands! {
         #[command(after_help = examples![
             "addon add shop postgres",
             "addon add shop postgres --locale en_US.UTF-8 --extension vector",
+            "addon add shop postgres --replicas 3",
             "addon add shop redis --no-deploy",
         ])]
         Add(lifecycle::Add) => lifecycle::add,
@@ -92,6 +95,17 @@ commands! {
             "addon upgrade shop postgres 17 --delete-old-data",
         ])]
         Upgrade(upgrade::Upgrade) => upgrade::upgrade,
+        /// List the members of a replicated database, with their roles, lag and sizes
+        #[command(after_help = examples!["addon members shop postgres"])]
+        Members(Target) => members::list,
+        /// Make a standby of a replicated database its primary
+        ///
+        /// The app's connections are closed, and writes pause for a few seconds.
+        #[command(after_help = examples![
+            "addon switchover shop postgres",
+            "addon switchover shop postgres --to shop-postgres-1a2b3c4d",
+        ])]
+        Switchover(members::Switchover) => members::switch_over,
         /// Print the logs of an add-on's server
         #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
         Logs(Logs) => print_logs,
@@ -191,6 +205,14 @@ impl Target {
         })
     }
 
+    /// The primary of a replicated database, which works even if the service app's node has failed.
+    async fn running_primary(&self, session: &mut Session<'_>) -> Result<String> {
+        match members::primary(&self.get(&session.client).await?) {
+            Some(primary) => Ok(primary.name.clone()),
+            None => self.running_service_app(session).await,
+        }
+    }
+
     /// The service app, once it has an instance that can run the add-on's hook.
     async fn running_service_app(&self, session: &mut Session<'_>) -> Result<String> {
         let started = Instant::now();
@@ -266,7 +288,16 @@ fn hook(action: &str) -> Vec<String> {
 }
 
 async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
-    let listed = session.client.addon_list(app.as_deref()).await?;
+    let listed = match &app {
+        Some(app) => match session.client.addon_list_with_figures(app).await {
+            // Earlier releases do not know the parameter.
+            Err(error) if has_code(&error, &["query_invalid"]) => {
+                session.client.addon_list(Some(app)).await?
+            }
+            listed => listed?,
+        },
+        None => session.client.addon_list(None).await?,
+    };
     let now = session.now;
     let ago = |time| format!("{} ago", age(time, now));
     session.output.show(&listed, |listed| {
@@ -281,7 +312,14 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 "VERIFIED",
                 "REASON",
             ],
-            &["HEALTH", "SERVICE APP", "VARIABLES", "OPTIONS", "RECOVERABLE"],
+            &[
+                "HEALTH",
+                "SERVICE APP",
+                "VARIABLES",
+                "OPTIONS",
+                "RECOVERABLE",
+                "SIZE",
+            ],
         );
         for addon in &listed.value.addons {
             let (text, tone) = state(addon);
@@ -306,6 +344,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::from(addon.variables.join(",")),
                 Cell::from(options::describe(&addon.options)),
                 Cell::maybe(addon.recoverable.as_ref().map(backups::describe_period)),
+                Cell::maybe(addon.size_bytes.map(size)),
             ]);
         }
         table
@@ -313,7 +352,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
 }
 
 async fn shell(session: &mut Session<'_>, shell: Shell) -> Result {
-    let service = shell.target.running_service_app(session).await?;
+    let service = shell.target.running_primary(session).await?;
     let command = [hook("shell"), shell.arguments].concat();
     exec::attach(session, &service, command, shell.no_tty).await
 }
@@ -334,6 +373,9 @@ async fn verify(session: &mut Session<'_>, Verify { target, backup }: Verify) ->
 }
 
 async fn print_logs(session: &mut Session<'_>, Logs { target, options }: Logs) -> Result {
-    let app = target.service_app(&session.client).await?;
+    let app = match members::primary(&target.get(&session.client).await?) {
+        Some(primary) => primary.name.clone(),
+        None => target.service_app(&session.client).await?,
+    };
     logs::run_for(session, app, options).await
 }

@@ -29,6 +29,9 @@ pub(super) struct OptionFlags {
     /// How many days back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7]
     #[arg(long, value_name = "DAYS")]
     recovery_days: Option<u32>,
+    /// 3 runs PostgreSQL on three nodes with automatic failover; 1 returns to a single server
+    #[arg(long, value_name = "COUNT")]
+    replicas: Option<u32>,
     /// Reset a setting or `memory`, or stop creating an extension; repeatable
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
@@ -56,6 +59,7 @@ impl OptionFlags {
         options.locale = self.locale.or(options.locale);
         options.memory_mib = self.memory.or(options.memory_mib);
         options.recovery_days = self.recovery_days.or(options.recovery_days);
+        options.replicas = self.replicas.or(options.replicas);
         options.extensions.extend(self.extensions);
         Ok(Some(options))
     }
@@ -65,12 +69,14 @@ impl OptionFlags {
 pub(super) fn describe(options: &AddonOptions) -> String {
     let memory = options.memory_mib.map(|mib| mib.to_string());
     let days = options.recovery_days.map(|days| days.to_string());
+    let replicas = options.replicas.map(|count| count.to_string());
     let single = [
         ("version", &options.version),
         ("image", &options.image),
         ("locale", &options.locale),
         ("memory", &memory),
         ("recovery-days", &days),
+        ("replicas", &replicas),
     ];
     let pairs = single
         .into_iter()

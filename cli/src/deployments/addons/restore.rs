@@ -56,7 +56,8 @@ pub(super) async fn restore(
         if options.is_default() {
             wait_until_observed(session, &target, &source).await?;
         }
-        return backups::restore_own(session, source, options).await;
+        backups::restore_own(session, source, options).await?;
+        return wait_for_standbys(session, &target).await;
     };
     let destination = Target {
         app: into.unwrap_or(target.app.clone()),
@@ -90,8 +91,40 @@ pub(super) async fn restore(
             to.map_or("its latest state before its next backup".to_owned(), exact),
             Vec::from_iter(periods.iter().map(backups::describe_period)).join(", or ")
         ))),
-        requested => backups::arrive(session, &service, requested?.revision).await,
+        requested => {
+            backups::arrive(session, &service, requested?.revision).await?;
+            wait_for_standbys(session, &destination).await
+        }
     }
+}
+
+/// A restored database runs alone at first, and restarts when it gets its new standbys.
+async fn wait_for_standbys(session: &mut Session<'_>, target: &Target) -> Result {
+    let started = Instant::now();
+    let mut is_announced = false;
+    while let Ok(addon) = target.get(&session.client).await {
+        let is_starting = matches!(
+            addon.health.as_deref(),
+            Some("starting" | "restoring" | "degraded")
+        );
+        if addon.options.replicas.is_none_or(|count| count == 1) || !is_starting {
+            break;
+        }
+        if addon.failure.is_some() || started.elapsed() > START_TIMEOUT {
+            session.output.message(&format!(
+                "warning: {target} has no standbys yet; see `onward addon list {}`",
+                target.app
+            ));
+            break;
+        }
+        if !std::mem::replace(&mut is_announced, true) {
+            session
+                .output
+                .message(&format!("creating new standbys for {target}"));
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Ok(())
 }
 
 /// Waits until the server responds or counts as failed. In between, the default would be the last backup, without the archived
@@ -138,10 +171,9 @@ async fn archive_until(
             .map(|it| it.value.recoverable)
     };
     let known = periods(session).await?;
-    let is_running = matches!(
-        target.get(&session.client).await?.health.as_deref(),
-        Some("healthy" | "degraded")
-    );
+    let addon = target.get(&session.client).await?;
+    let is_running = matches!(addon.health.as_deref(), Some("healthy" | "degraded"));
+    let server = super::members::primary(&addon).map_or(service, |primary| &primary.name);
     if !is_running
         || known
             .last()
@@ -150,7 +182,7 @@ async fn archive_until(
         return Ok(known);
     }
     let archived = tokio::time::timeout(ARCHIVE_TIMEOUT, async {
-        let (flushed_at, _) = replica::run(session, service, &["./hook", "flush"], None).await?;
+        let (flushed_at, _) = replica::run(session, server, &["./hook", "flush"], None).await?;
         let flushed_at = flushed_at.trim().parse().unwrap_or(0);
         while periods(session)
             .await?

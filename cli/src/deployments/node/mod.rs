@@ -11,6 +11,7 @@ use crate::shell::{
     label_change,
 };
 use clap::Args;
+use onward_api_client::wire::addons::Addon;
 use onward_api_client::wire::nodes::{Labels, Node, Nodes};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -242,10 +243,15 @@ async fn drain(
     let done = session.client.node_drain(node).await?;
     let give_up = Instant::now() + Duration::from_secs(wait);
     let mut notice_at = Some(Instant::now() + DRAIN_NOTICE);
-    let (moving, pinned) = loop {
-        let (moving, pinned) = apps_on(session, node).await?;
+    let Workload {
+        moving,
+        pinned,
+        standbys,
+    } = loop {
+        let workload = apps_on(session, node).await?;
+        let moving = &workload.moving;
         if moving.is_empty() || Instant::now() >= give_up {
-            break (moving, pinned);
+            break workload;
         }
         if notice_at.take_if(|at| *at <= Instant::now()).is_some() {
             session.output.message(&format!(
@@ -269,14 +275,19 @@ async fn drain(
     }
     session.output.done(&done, |done| {
         let revision = done.revision;
-        if is_empty {
+        if is_empty && !standbys.is_empty() {
+            format!(
+                "node {node}: drained at revision {revision}; only database standbys run on it, for which no commit waits ({})",
+                standbys.join(", ")
+            )
+        } else if is_empty {
             format!("node {node}: drained at revision {revision}; no apps are running on it")
         } else {
             format!("node {node}: drain started at revision {revision}")
         }
     })?;
     let mut stopped = data::stranded(&session.client, node).await.unwrap_or_default();
-    stopped.retain(|it| !pinned.contains(&it.app));
+    stopped.retain(|it| !pinned.contains(&it.app) && !standbys.contains(&it.app));
     if !stopped.is_empty() {
         session.output.message(&format!(
             "warning: node {node} still stores the data of {}; pass --move-data to move it",
@@ -307,21 +318,44 @@ async fn drain(
     )))
 }
 
-/// The apps on a node: those that can move, and those that their persistent data pins to it.
-async fn apps_on(session: &Session<'_>, node: u64) -> Result<(Vec<String>, Vec<String>)> {
+/// The apps on a node.
+#[derive(Default)]
+struct Workload {
+    /// Including the database members that have yet to hand over.
+    moving: Vec<String>,
+    /// By their persistent data.
+    pinned: Vec<String>,
+    standbys: Vec<String>,
+}
+
+async fn apps_on(session: &Session<'_>, node: u64) -> Result<Workload> {
     let nodes = session.client.node_list().await?.value.nodes;
     let found = nodes.into_iter().find(|found| found.node == node);
-    let mut moving = Vec::new();
-    let mut pinned = Vec::new();
-    for app in found.map(|found| found.apps).unwrap_or_default() {
-        let data = session.client.app_get(&app).await?.value.data;
-        if data.is_some_and(|data| data.node == node) {
-            pinned.push(app);
-        } else {
-            moving.push(app);
+    let addons = session.client.addon_list(None).await;
+    // Earlier releases have no add-ons.
+    let addons = addons.map(|listed| listed.value.addons).unwrap_or_default();
+    let mut workload = Workload::default();
+    for name in found.map(|found| found.apps).unwrap_or_default() {
+        let app = session.client.app_get(&name).await?.value;
+        let addon = addons
+            .iter()
+            .find(|it| it.members.iter().any(|member| member.name == name));
+        let is_spare = |addon: &Addon| {
+            let others = || addon.members.iter().filter(|member| member.name != name);
+            let has = |role: &str| others().any(|member| member.role == role);
+            let is_waited_for = addon
+                .members
+                .iter()
+                .any(|it| it.name == name && it.role == "synchronous");
+            has("primary") && has("synchronous") && !is_waited_for
+        };
+        match addon {
+            Some(addon) if is_spare(addon) => workload.standbys.push(name),
+            None if app.data.is_some_and(|data| data.node == node) => workload.pinned.push(name),
+            _ => workload.moving.push(name),
         }
     }
-    Ok((moving, pinned))
+    Ok(workload)
 }
 
 async fn resume(session: &mut Session<'_>, Resume { node }: Resume) -> Result {

@@ -1,13 +1,27 @@
 //! Add-ons, for clients.
 
-use crate::endpoints::{ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE, ADDON_UPGRADE};
+use crate::endpoints::{
+    ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE, ADDON_SWITCH_OVER, ADDON_UPGRADE,
+};
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::{AddonOptions, Addons, UpgradeAddon};
+use crate::wire::addons::{AddonOptions, Addons, SwitchOver, UpgradeAddon};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
     pub async fn addon_list(&self, app: Option<&str>) -> Answer<Addons> {
         self.read(ADDON_LIST.call().maybe("app", app)).await
+    }
+
+    /// Lists the add-ons of an app with their sizes and the lag of their standbys, for which the server queries other nodes.
+    pub async fn addon_list_with_figures(&self, app: &str) -> Answer<Addons> {
+        self.read(ADDON_LIST.call().maybe("app", Some(app)).query("figures", "true"))
+            .await
+    }
+
+    /// Starts to make a standby of a replicated add-on its primary.
+    pub async fn addon_switch_over(&self, app: &str, addon: &str, request: &SwitchOver) -> Done {
+        self.call(ADDON_SWITCH_OVER.with(&[&app, &addon])?.json(request))
+            .await
     }
 
     /// Requests an add-on for an app, or repairs an existing one.

@@ -62,6 +62,41 @@ pub struct Addon {
     /// The latest period within which the database can be recovered to any time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recoverable: Option<super::app_data::RecoverablePeriod>,
+    /// The members of a replicated database, beginning with its service app.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<AddonMember>,
+    /// The disk space that a managed server uses. Requires `figures`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size_bytes: Option<u64>,
+}
+
+/// One server of a replicated database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct AddonMember {
+    /// The app that runs the member.
+    pub name: String,
+    /// The node that has its data.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<u64>,
+    /// `primary`, `synchronous` (a standby with every commit), `standby`, `detached` (it receives no log), `starting`,
+    /// `unknown` (it has stopped reporting) or `retired` (a former member).
+    pub role: String,
+    /// How much of the primary's log a standby has yet to replay. Requires `figures`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lag_bytes: Option<u64>,
+    /// The disk space that it uses. Requires `figures`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub size_bytes: Option<u64>,
+}
+
+/// Makes a standby the primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct SwitchOver {
+    /// The member that is to take over. Default: a synchronous standby.
+    pub to: Option<String>,
 }
 
 /// Changes the major version of a managed PostgreSQL server. The data of the present version is kept.
@@ -104,6 +139,9 @@ pub struct AddonOptions {
     /// How many days back PostgreSQL can be recovered to any time; 0 turns that off. Default for a new add-on: 7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_days: Option<u32>,
+    /// 3 replicates a managed PostgreSQL server, and 1 returns to a single server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub replicas: Option<u32>,
 }
 
 /// The lifecycle state of an add-on.

@@ -212,6 +212,7 @@ decoders! {
     access::Rules,
     access::Ticket,
     addons::AddonOptions,
+    addons::SwitchOver,
     addons::UpgradeAddon,
     app_data::Import,
     app_data::LoadDump,

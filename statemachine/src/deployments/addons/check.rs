@@ -8,6 +8,8 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     let mut broken = |what: String| violations.push(Violation::new("addons", what));
     let mut expected = BTreeMap::new();
     for (id, row) in query::list(view)? {
+        let replication = super::replication::get(view, &id)?.unwrap_or_default();
+        expected.extend(replication.apps().map(|member| (member.clone(), id.clone())));
         match row.service {
             Some(service) => drop(expected.insert(service.app, id)),
             None if matches!(row.state, State::Ready { .. }) => {

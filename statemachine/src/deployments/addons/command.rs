@@ -1,5 +1,8 @@
 use super::types::*;
-use super::{Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Upgrade, configuration, query};
+use super::{
+    Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Upgrade, configuration, lacks_replicas, query,
+    replication,
+};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, Properties, Revision, Stop, View, check_label,
@@ -37,6 +40,8 @@ pub enum Command {
         image: Option<String>,
         upgrade: Upgrade,
     },
+    /// From feature level 12 on.
+    Replication { id: Id, command: replication::Command },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -68,6 +73,8 @@ impl Properties for Command {
             | Command::Configure { .. }
             | Command::Upgrade { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
+            // A failover must work when the disks are nearly full.
+            Command::Replication { .. } => DiskEffect::Keeps,
         }
     }
 
@@ -76,6 +83,7 @@ impl Properties for Command {
             Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
             Command::Configure { .. }
             | Command::Upgrade { .. }
+            | Command::Replication { .. }
             | Command::Report {
                 report: Report::OptionsRefused { .. },
                 ..
@@ -92,10 +100,16 @@ impl Needs for Command {
             | Command::AddAndDeploy { id }
             | Command::Configure { id, .. }
             | Command::Upgrade { id, .. }
+            | Command::Replication {
+                id,
+                command: replication::Command::SwitchOver { .. },
+            }
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
-            Command::Report { .. } => need(Verb::Write, Kind::Cluster, Objects::ONLY),
+            Command::Report { .. } | Command::Replication { .. } => {
+                need(Verb::Write, Kind::Cluster, Objects::ONLY)
+            }
         }
     }
 }
@@ -126,6 +140,8 @@ pub enum Refusal {
     Stale { id: Id },
     #[error(transparent)]
     Option(OptionError),
+    #[error(transparent)]
+    Replication(replication::Refusal),
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -147,6 +163,10 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             image,
             upgrade,
         } => change_version(view, id, version, image.clone(), *upgrade)?,
+        Command::Replication { id, command } => vec![Event::Replication {
+            id: id.clone(),
+            event: replication::decide(view, id, command)?,
+        }],
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
@@ -156,30 +176,32 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     }))
 }
 
-/// A new add-on of an environment or a preview starts with the options of its parent's. Below feature level 12, none has any.
+/// A new add-on of an environment or a preview starts with the options of its parent's, and `needs` may ask for replicas. Below
+/// feature level 12, no add-on has options.
 fn add_and_inherit(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>> {
     let mut events = vec![add(view, id)?];
+    let present = configuration(view, id)?;
+    let mut options = present.wanted().clone();
     if query::get(view, id)?.is_none()
         && let Some(parent) = apps::get(view, &id.app)?.and_then(|row| row.spec.delivery.parent)
     {
-        let mut options = Box::new(
-            configuration(
-                view,
-                &Id {
-                    app: parent.app,
-                    ..id.clone()
-                },
-            )?
-            .applied,
-        );
+        let of_parent = Id {
+            app: parent.app,
+            ..id.clone()
+        };
+        options = configuration(view, &of_parent)?.applied;
+        options.replicas = None;
         // A preview has no scheduled backups, without which its WAL would never expire.
         options.recovery_days.take_if(|_| parent.branch.is_some());
-        if *options != Options::default() {
-            events.push(Event::OptionsRequested {
-                id: id.clone(),
-                options,
-            });
-        }
+    }
+    if present.upgrade.is_none() && lacks_replicas(view, id, &options)? {
+        options.replicas = Some(replication::MEMBERS);
+    }
+    if options != *present.wanted() {
+        events.push(Event::OptionsRequested {
+            id: id.clone(),
+            options: Box::new(options),
+        });
     }
     Ok(events)
 }
@@ -192,6 +214,7 @@ fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, 
     if let Err(error) = options.check(query::get(view, id)?.as_ref(), &configuration(view, id)?.applied) {
         return refuse(Refusal::Option(error));
     }
+    check_service_app_is_reachable(view, id)?;
     let options = Box::new(options.clone());
     Ok(vec![
         requested,
@@ -200,6 +223,17 @@ fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, 
             options,
         },
     ])
+}
+
+/// A replicated database works without its service app, but only that can apply a change.
+fn check_service_app_is_reachable(view: &dyn View, id: &Id) -> Result<(), Stop<Refusal>> {
+    if let Some(group) = replication::get(view, id)?.and_then(|row| row.group)
+        && data::get(view, group.service())?.is_some_and(|data| data.waiting_since.is_some())
+    {
+        let member = group.service().clone();
+        return refuse(Refusal::Replication(replication::Refusal::Behind { member }));
+    }
+    Ok(())
 }
 
 fn change_version(
@@ -220,6 +254,7 @@ fn change_version(
     if !is_idle {
         return refuse(Refusal::Option(OptionError::Busy));
     }
+    check_service_app_is_reachable(view, id)?;
     let applied = configuration(view, id)?.applied;
     let options = Box::new(Options {
         version: Some(version.to_owned()),

@@ -1,4 +1,5 @@
 use super::options::{CONFIGURATIONS, Options, configuration};
+use super::replication;
 use super::types::*;
 use crate::core::{Context, Fault, Revision, Txn};
 use crate::deployments::apps::Name;
@@ -47,6 +48,10 @@ pub enum Event {
         id: Id,
         upgrade: super::Upgrade,
     },
+    Replication {
+        id: Id,
+        event: replication::Event,
+    },
 }
 
 impl Event {
@@ -61,6 +66,7 @@ impl Event {
             | Event::OptionsRequested { id, .. }
             | Event::OptionsRefused { id, .. }
             | Event::UpgradeRequested { id, .. }
+            | Event::Replication { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -73,6 +79,9 @@ impl Event {
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     crate::deployments::touch(txn, ctx);
+    if let Event::Replication { id, event } = event {
+        return replication::evolve(txn, ctx, id, event);
+    }
     let key = event.id().key();
     let mut row = ADDONS.get(txn, &key)?.unwrap_or(Addon {
         state: State::Creating,
@@ -98,7 +107,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     }
     evolve_options(txn, event)?;
     match event {
-        Event::OptionsRequested { .. } | Event::OptionsRefused { .. } | Event::UpgradeRequested { .. } => {}
+        Event::OptionsRequested { .. }
+        | Event::OptionsRefused { .. }
+        | Event::UpgradeRequested { .. }
+        | Event::Replication { .. } => {}
         Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
@@ -116,8 +128,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::Failed { reason, .. } => row.failure = Some(reason.clone()),
         &Event::Removing { is_on_server, .. } => row.state = State::Removing { is_on_server },
-        Event::Removed { .. } => {
+        Event::Removed { id } => {
             if let Some(service) = row.service {
+                replication::forget(txn, id, &service.app)?;
                 SERVICES.delete(txn, &service.app);
             }
             ADDONS.delete(txn, &key);

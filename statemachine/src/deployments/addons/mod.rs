@@ -8,13 +8,14 @@
 //!
 //! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data.
 //!
-//! Owns the `addons`, `addon services`, `addon deploys` and `addon options` tables. Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services`, `addon deploys`, `addon options` and `addon replication` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
 mod event;
 mod options;
 mod query;
+pub mod replication;
 mod types;
 
 pub(crate) use check::check;
@@ -23,6 +24,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub use options::{
     Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, RECOVERY_DAYS, Upgrade, configuration,
+    lacks_replicas, parse_need,
 };
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, list, of_app, required, served_by, services};

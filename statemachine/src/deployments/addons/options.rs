@@ -1,8 +1,9 @@
 //! The options of an add-on. A change stays a request until the hook has accepted it, so a mistake leaves nothing behind.
 
+use super::replication::MEMBERS;
 use super::{Addon, Id};
 use crate::core::{Fault, Table, View};
-use crate::deployments::apps::Name;
+use crate::deployments::apps::{self, Name};
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,6 +27,8 @@ pub struct Options {
     pub settings: BTreeMap<String, String>,
     /// 0 turns point-in-time recovery off.
     pub recovery_days: Option<u32>,
+    /// 1 or [`MEMBERS`].
+    pub replicas: Option<u32>,
 }
 
 /// Where a server of another version gets its data.
@@ -62,6 +65,10 @@ pub enum OptionError {
     RecoveryDays(u32),
     #[error("the add-on is being created, changed, restored or upgraded; retry when it is ready")]
     Busy,
+    #[error(
+        "invalid number of replicas: {0} (expected 1 or {MEMBERS}); with two, a failure would either stop writes or leave them with one copy"
+    )]
+    Replicas(u32),
 }
 
 impl Configuration {
@@ -71,6 +78,10 @@ impl Configuration {
 }
 
 impl Options {
+    pub fn is_replicated(&self) -> bool {
+        self.replicas == Some(MEMBERS)
+    }
+
     /// Hooks put these values into commands and SQL, so none may contain a space or a quote.
     pub(super) fn check(&self, existing: Option<&Addon>, applied: &Options) -> Result<(), OptionError> {
         if self.extensions.len().max(self.settings.len()) > ITEMS_MAX {
@@ -87,6 +98,9 @@ impl Options {
         }
         if let Some(days) = self.recovery_days.filter(|days| *days > RECOVERY_DAYS_MAX) {
             return Err(OptionError::RecoveryDays(days));
+        }
+        if let Some(replicas) = self.replicas.filter(|count| ![1, MEMBERS].contains(count)) {
+            return Err(OptionError::Replicas(replicas));
         }
         if existing.is_some_and(Addon::has_been_ready)
             && (self.version != applied.version || self.locale != applied.locale)
@@ -122,4 +136,22 @@ pub(super) const CONFIGURATIONS: Table<(Name, String), Configuration> =
 
 pub fn configuration(view: &dyn View, id: &Id) -> Result<Configuration, Fault> {
     Ok(CONFIGURATIONS.get(view, &id.key())?.unwrap_or_default())
+}
+
+/// The kind of add-on in an entry of `needs`, and whether it must be replicated: `KIND` or `KIND:replicas=3`.
+pub fn parse_need(need: &str) -> (&str, bool) {
+    match need.strip_suffix(&format!(":replicas={MEMBERS}")) {
+        Some(kind) => (kind, true),
+        None => (need, false),
+    }
+}
+
+/// Whether the app's `needs` ask for replicas that these options do not have. A preview gets none.
+pub fn lacks_replicas(view: &dyn View, id: &Id, options: &Options) -> Result<bool, Fault> {
+    let Some(spec) = apps::get(view, &id.app)?.map(|row| row.spec) else {
+        return Ok(false);
+    };
+    let is_preview = spec.delivery.parent.is_some_and(|parent| parent.branch.is_some());
+    let is_needed = spec.needs.iter().any(|need| parse_need(need) == (&id.kind, true));
+    Ok(is_needed && !is_preview && !options.is_replicated())
 }

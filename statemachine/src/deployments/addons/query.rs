@@ -21,7 +21,7 @@ pub fn of_app(view: &dyn View, app: &Name) -> Result<Vec<(Id, Addon)>, Fault> {
     Ok(with_ids(ADDONS.list(view, &Range::within(app), usize::MAX)?))
 }
 
-/// The add-on whose service app this is.
+/// The add-on of which this app is the service app or a member.
 pub fn served_by(view: &dyn View, app: &Name) -> Result<Option<Id>, Fault> {
     SERVICES.get(view, app)
 }
@@ -33,7 +33,7 @@ pub fn services(view: &dyn View) -> Result<Vec<(Name, Id)>, Fault> {
 
 /// The kinds of add-on that a deploy requires: those in `needs`, and for an environment or a preview those of its parent.
 pub fn required(view: &dyn View, spec: &Spec) -> Result<BTreeSet<String>, Fault> {
-    let mut kinds = spec.needs.clone();
+    let mut kinds = BTreeSet::from_iter(spec.needs.iter().map(|need| super::parse_need(need).0.to_owned()));
     if let Some(parent) = &spec.delivery.parent {
         for (id, row) in of_app(view, &parent.app)? {
             if row.service.is_some() && !row.is_removing() {
@@ -44,10 +44,15 @@ pub fn required(view: &dyn View, spec: &Spec) -> Result<BTreeSet<String>, Fault>
     Ok(kinds)
 }
 
+fn is_retired(view: &dyn View, id: &Id, app: &Name) -> Result<bool, Fault> {
+    let row = super::replication::get(view, id)?.unwrap_or_default();
+    Ok(row.retired.iter().any(|it| it.app == *app))
+}
+
 /// Refuses to delete a service app whose add-on is still in use.
 pub(crate) fn check_deletable(view: &dyn View, app: &Name) -> Result<(), Stop<apps::Refusal>> {
     match served_by(view, app)? {
-        Some(id) if !ADDONS.expect(view, &id.key())?.is_removing() => {
+        Some(id) if !ADDONS.expect(view, &id.key())?.is_removing() && !is_retired(view, &id, app)? => {
             Err(Stop::Refuse(apps::Refusal::ServesAddon {
                 app: app.clone(),
                 owner: id.app,

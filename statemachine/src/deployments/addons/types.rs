@@ -97,4 +97,10 @@ pub(super) const SERVICES: Table<Name, Id> = Table::new(keys::ADDON_SERVICES, "a
 /// The add-ons whose apps are rolled out once they are ready.
 pub(super) const DEPLOYS: Table<(Name, String), ()> = Table::new(keys::ADDON_DEPLOYS, "addon deploys");
 
-pub(crate) const TABLES: Tables = &[&ADDONS, &SERVICES, &DEPLOYS, &super::options::CONFIGURATIONS];
+pub(crate) const TABLES: Tables = &[
+    &ADDONS,
+    &SERVICES,
+    &DEPLOYS,
+    &super::options::CONFIGURATIONS,
+    &super::replication::REPLICATION,
+];

@@ -37,7 +37,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     container::check(spec, level)?;
     site::check(spec)?;
     super::detection::check(spec)?;
-    check_needs(spec)?;
+    check_needs(spec, level)?;
     check_placement(&spec.placement)?;
     if !(1..=scaling::replicas_max(level)).contains(&spec.replicas) {
         return Err(Refusal::Replicas {
@@ -76,12 +76,20 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     check_times(&spec.health, spec.stop_grace_ms, spec.drain_ms)
 }
 
-fn check_needs(spec: &Spec) -> Result<(), Refusal> {
+fn check_needs(spec: &Spec, level: u32) -> Result<(), Refusal> {
     if spec.needs.len() > ADDONS_MAX {
         let rule = format!("too many add-ons: {} (maximum {ADDONS_MAX})", spec.needs.len());
         return container::refuse("needs", &rule);
     }
-    for addon in &spec.needs {
+    for need in &spec.needs {
+        let mut addon = need.as_str();
+        if level >= deployments::addons::OPTIONS_FEATURE_LEVEL {
+            addon = deployments::addons::parse_need(need).0;
+            if addon.contains(':') {
+                let rule = "expected an add-on such as `postgres`, or `postgres:replicas=3`";
+                return container::refuse("needs", rule);
+            }
+        }
         check_label("add-on in `needs`", addon)?;
     }
     Ok(())

@@ -161,6 +161,16 @@ pub enum Refusal {
     OtherKind { app: Name },
     #[error("a part of the backup of app `{app}` is no longer stored; try again")]
     PackMissing { app: Name },
+    #[error("app `{app}` is a member of a replicated database; use `onward addon restore` instead")]
+    IsMember { app: Name },
+    #[error(
+        "cannot replace the data while member `{app}` lacks the latest commits, because an undo would lose them; retry when `onward addon members` shows it as the primary or a synchronous standby, or recover with `--to TIME --into OTHER_APP`"
+    )]
+    MemberBehind { app: Name },
+    #[error("node {node} already has a member of the database of app `{app}`")]
+    MemberOnNode { app: Name, node: NodeId },
+    #[error("cannot rebuild app `{app}`: it must be a standby that has fallen behind a running primary")]
+    NotRebuildable { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

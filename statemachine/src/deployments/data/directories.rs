@@ -247,6 +247,12 @@ pub struct Directories {
     pub chains: Vec<super::Chain>,
     /// What the current or last restore replays.
     pub replay: Option<super::Replay>,
+    /// When other data last replaced the app's data.
+    pub replaced: Revision,
+    /// The former directory of a database member, until it has a new one into which it clones the same data.
+    pub rebuilding: Option<Identity>,
+    /// The former directories of such a member. They are deleted once it has every commit again.
+    pub obsolete: BTreeSet<Uuid>,
 }
 
 impl Observation {

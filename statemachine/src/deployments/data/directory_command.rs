@@ -118,6 +118,8 @@ pub enum DirectoryCommand {
         target: Option<Millis>,
         node: Option<NodeId>,
     },
+    /// Have a member of a replicated database clone the primary into a new directory.
+    Rebuild,
 }
 
 impl DirectoryCommand {
@@ -220,6 +222,7 @@ impl Draft<'_> {
                 target,
                 node,
             } => self.begin_recovery(source, target, node),
+            DirectoryCommand::Rebuild => self.rebuild(),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())
@@ -389,6 +392,9 @@ impl Draft<'_> {
             return self.refuse(|app| Refusal::Busy { app });
         }
         let node = data.node;
+        if self.can_rebuild()? {
+            return self.rebuild();
+        }
         if data.waiting_since.is_none()
             && self.row.problem().is_some()
             && super::is_external(self.view, &self.app)?

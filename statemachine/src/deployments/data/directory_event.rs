@@ -106,6 +106,8 @@ pub enum DirectoryEvent {
     PacksDistrusted {
         through: u64,
     },
+    /// A member of a replicated database is to clone the primary into a new directory.
+    Rebuilding,
 }
 
 pub(super) fn evolve(
@@ -124,6 +126,15 @@ pub(super) fn evolve(
         DirectoryEvent::Adopted { identity } => {
             set_order(&mut row, identity.id, None);
             row.current = Some(*identity);
+            // The archived WAL is that of all members, and continues.
+            if let Some(former) = row.rebuilding.take() {
+                let own = row.chains.iter_mut();
+                for chain in
+                    own.filter(|it| it.directory.is_some_and(|it| it.generation == former.generation))
+                {
+                    chain.directory = row.current;
+                }
+            }
         }
         &DirectoryEvent::Switched { to, is_installing } => {
             if let Some(former) = row.current {
@@ -131,6 +142,8 @@ pub(super) fn evolve(
             }
             if let Some(to) = to {
                 set_order(&mut row, to.id, None);
+                row.rebuilding = None;
+                row.obsolete.clear();
                 row.last_generation = row.last_generation.max(to.generation);
             }
             row.current = to;
@@ -187,6 +200,11 @@ pub(super) fn evolve(
             chain.until = chain.until.max(batch.until);
         }
         DirectoryEvent::PacksDistrusted { through } => row.distrusted_through = *through,
+        DirectoryEvent::Rebuilding => {
+            row.rebuilding = row.current.or(row.rebuilding);
+            row.obsolete.extend(row.current.map(|it| it.id));
+            row.emptied = None;
+        }
         DirectoryEvent::ChainClosed => row.close_chain(),
         DirectoryEvent::WalExpired { kept } => {
             delete_others(txn, app, kept)?;
@@ -199,6 +217,9 @@ pub(super) fn evolve(
                 Some(Operation::Trial { purpose, .. } | Operation::Unpack { purpose }) if purpose != Purpose::Move
             );
             row.undo = undo;
+            if is_replaced {
+                row.replaced = ctx.revision;
+            }
             row.emptied.take_if(|_| is_replaced);
             if failover.is_none() {
                 clear_failure(txn, app)?;
@@ -229,6 +250,9 @@ pub(super) fn evolve(
             row.emptied = Some(emptied).filter(|it| !it.is_requested || it.backup.is_some());
             row.final_backups.extend(emptied.backup);
             if emptied.is_requested {
+                row.replaced = ctx.revision;
+                row.rebuilding = None;
+                row.obsolete.clear();
                 let former = row.undo_copy().map(Directory::id);
                 set_backup(&mut row, former, emptied.backup);
             } else {
@@ -297,6 +321,12 @@ pub(super) fn evolve(
             row.absence = get(txn, app)?.map(|_| Absence::NotRejoined);
         }
     }
+    let copies = &row.copies;
+    row.obsolete.retain(|id| {
+        copies
+            .iter()
+            .any(|it| it.id() == *id && it.order != Some(Order::Delete))
+    });
     if row.copies.is_empty() && crate::deployments::apps::get(txn, app)?.is_none() && row.current.is_none() {
         DIRECTORIES.delete(txn, app);
     } else {

@@ -120,5 +120,9 @@ pub fn interruptions(view: &dyn View) -> Result<Vec<crate::Command>, Fault> {
         .filter(|(_, row)| row.restoring.is_some());
     names.extend(restored.map(|(app, _)| app));
     let interrupt = |app| super::DirectoryCommand::Interrupt.on(&app);
-    Ok(names.into_iter().map(interrupt).collect())
+    Ok(names
+        .into_iter()
+        .map(interrupt)
+        .chain(addons::replication::resets(view)?)
+        .collect())
 }

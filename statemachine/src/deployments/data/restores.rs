@@ -90,7 +90,8 @@ impl Draft<'_> {
         if self.data.as_ref().is_none_or(|data| data.node == node) {
             return self.decide_as_before(command).map(drop);
         }
-        self.make_way()?;
+        self.check_is_free_of_members(node)?;
+        self.make_way_for_move()?;
         if is_external(self.view, &self.app)? {
             self.restart_without_directory();
         } else {

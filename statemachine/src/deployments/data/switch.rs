@@ -15,8 +15,14 @@ use crate::deployments::instances::{self, bounded};
 use uuid::Uuid;
 
 impl Draft<'_> {
-    /// Checks that a new operation can begin.
+    /// Checks that other data can replace the app's data.
     pub(super) fn make_way(&mut self) -> Verdict {
+        self.check_may_leave_group()?;
+        self.make_way_for_move()
+    }
+
+    /// Checks that a new operation can begin.
+    pub(super) fn make_way_for_move(&mut self) -> Verdict {
         self.declared()?;
         if self.is_busy() {
             return self.refuse(|app| Refusal::Restoring { app });
@@ -141,9 +147,13 @@ impl Draft<'_> {
                 to: Some(id),
             }) => self.switch(purpose, id),
             Some(Operation::Switch { purpose, to: None }) => {
-                self.drop_data(Event::GivenUp {
-                    app: self.app.clone(),
-                });
+                if addons::replication::group_of(self.view, &self.app)?.is_some() {
+                    self.drop_for_rebuild();
+                } else {
+                    self.drop_data(Event::GivenUp {
+                        app: self.app.clone(),
+                    });
+                }
                 self.record_backups(BackupEvent::Resumed);
                 self.commit(purpose, None);
             }

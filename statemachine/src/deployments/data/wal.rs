@@ -113,10 +113,15 @@ impl Directories {
             .collect()
     }
 
+    /// The directory that stands for the current data, even while a member is rebuilt.
+    fn lineage(&self) -> Option<Identity> {
+        self.current.or(self.rebuilding)
+    }
+
     fn current_chain(&self) -> Option<&Chain> {
         self.chains
             .last()
-            .filter(|chain| chain.directory.map(|it| it.generation) == self.current.map(|it| it.generation))
+            .filter(|chain| chain.directory.map(|it| it.generation) == self.lineage().map(|it| it.generation))
     }
 
     /// Since when WAL has been archived that no backup can replay.
@@ -128,7 +133,7 @@ impl Directories {
 
     /// The latest state of the current data that WAL can recover, unless a backup has more.
     pub(super) fn latest(&self) -> Option<(&Chain, Millis)> {
-        let current = self.current?;
+        let current = self.lineage()?;
         let is_own = |it: Identity| it.generation == current.generation || it.id == current.id;
         for chain in self.chains.iter().rev() {
             let Some(base) = self.usable_bases(chain).next_back() else {
@@ -164,7 +169,7 @@ impl Directories {
     pub(super) fn open_chain(&mut self, revision: Revision, now: Millis) -> &mut Chain {
         if self.current_chain().is_none_or(|chain| chain.is_closed) {
             self.chains.push(Chain {
-                directory: self.current,
+                directory: self.lineage(),
                 first: revision,
                 last: revision,
                 began_at: now,
@@ -173,8 +178,9 @@ impl Directories {
                 is_closed: false,
             });
         }
+        let directory = self.lineage();
         let chain = self.chains.last_mut().expect("a chain was just added");
-        chain.directory = self.current;
+        chain.directory = directory;
         chain
     }
 
@@ -241,7 +247,7 @@ pub(super) fn delete_others(txn: &mut Txn<'_>, app: &Name, chains: &[Chain]) -> 
 impl Draft<'_> {
     pub(super) fn archive_wal(&mut self, directory: Identity, batch: WalBatch) -> Verdict {
         // Data that is on trial may yet be discarded.
-        if self.declared()?.deleting || self.row.current != Some(directory) || self.row.previous().is_some() {
+        if self.declared()?.deleting || !self.has_directory(directory)? || self.row.previous().is_some() {
             return self.refuse(|app| Refusal::Restoring { app });
         }
         // A server that stops archiving still delivers its last file, which must not begin a chain.
@@ -251,6 +257,20 @@ impl Draft<'_> {
             self.record(DirectoryEvent::ChainClosed);
         }
         Ok(())
+    }
+
+    /// Whether a directory has the app's current data: its own, or that of another member of its database.
+    fn has_directory(&self, directory: Identity) -> Result<bool, Fault> {
+        if let Some((_, group)) = addons::replication::group_of(self.view, &self.app)?
+            && self.row.replaced < group.formed
+        {
+            for member in &group.members {
+                if directories(self.view, member)?.current == Some(directory) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(self.row.current == Some(directory))
     }
 
     fn recovery_days(&self, options: fn(&addons::Configuration) -> &addons::Options) -> Result<u32, Fault> {

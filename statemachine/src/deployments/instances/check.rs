@@ -64,7 +64,7 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     }
     let mut ports = BTreeSet::new();
     for (app, private) in super::private::PORTS.list(view, &Range::all(), usize::MAX)? {
-        if !names.contains(&app)
+        if !(names.contains(&app) || crate::deployments::addons::replication::is_port_name(&app))
             || !private
                 .own
                 .into_iter()

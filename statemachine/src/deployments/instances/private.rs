@@ -57,7 +57,7 @@ fn is_published(view: &dyn View, app: &Name, port: u16) -> Result<bool, Fault> {
 }
 
 /// Gives an app its port, unless it has one.
-pub(super) fn give(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
+pub(in crate::deployments) fn give(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
     if !knows_processes(txn)? || PORTS.contains(txn, app)? {
         return Ok(());
     }
@@ -88,7 +88,11 @@ pub(super) fn claim(txn: &mut Txn<'_>, app: &Name, own: u16) -> Result<(), Fault
 }
 
 /// Stores or removes an app's ports, and updates the index.
-pub(super) fn write(txn: &mut Txn<'_>, app: &Name, ports: Option<PrivatePorts>) -> Result<(), Fault> {
+pub(in crate::deployments) fn write(
+    txn: &mut Txn<'_>,
+    app: &Name,
+    ports: Option<PrivatePorts>,
+) -> Result<(), Fault> {
     let before = PORTS.get(txn, app)?;
     if has_indexes(txn)? {
         for port in before.into_iter().flat_map(PrivatePorts::all) {

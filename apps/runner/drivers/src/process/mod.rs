@@ -69,6 +69,10 @@ printf '%s\n' "$status" >"$2.new" && mv "$2.new" "$2"
 
 /// The variable that marks the processes of an instance.
 const MARK: &str = "ONWARD_INSTANCE";
+/// With this variable, only the command's own process group gets the stop signal at first, as in a container.
+pub const STOPS_CHILDREN: &str = "ONWARD_STOPS_CHILDREN";
+/// The file in an instance's directory that records this.
+const STOPS_CHILDREN_FILE: &str = "stops-children";
 
 /// Runs instances as processes of this machine.
 #[derive(Debug)]
@@ -286,6 +290,11 @@ impl ProcessDriver {
             .map_err(DriverError::io(format!(
                 "cannot change the owner of instance {id}'s files to the app user"
             )))?;
+        if order.env.contains_key(STOPS_CHILDREN) {
+            fs::write(home.join(STOPS_CHILDREN_FILE), "").map_err(DriverError::io(format!(
+                "cannot write the state file for instance {id}"
+            )))?;
+        }
         let launch = Launch::new(
             &order.user,
             with_path(order.env.clone(), path, &self.work_folder(id)),
@@ -346,11 +355,22 @@ impl ProcessDriver {
     }
 
     async fn end(&self, id: &InstanceId, grace: Duration) -> Result<(), DriverError> {
+        let give_up = Instant::now() + grace;
+        if self.home(id).join(STOPS_CHILDREN_FILE).exists()
+            && let Some(supervisor) = self.record(id).and_then(|record| self.supervisor(&record))
+        {
+            let _ = killpg(
+                nix::unistd::Pid::from_raw(supervisor.pid.cast_signed()),
+                Signal::SIGTERM,
+            );
+            while processes::lives(supervisor) && Instant::now() < give_up {
+                tokio::time::sleep(POLL).await;
+            }
+        }
         let mut found = self.search(id).await?;
         if !grace.is_zero() {
             signal(&found, Signal::SIGTERM);
         }
-        let give_up = Instant::now() + grace;
         while !found.is_empty() && Instant::now() < give_up {
             tokio::time::sleep(POLL).await;
             found.retain(|process| processes::lives(process.process));

@@ -50,7 +50,7 @@ function verified({ verification }) {
 
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
-  const { addons } = await get("/v1/addons", { app: app.name });
+  const { addons } = await get("/v1/addons", { app: app.name, figures: true });
   // A managed add-on runs as an app of its own, which has the backups.
   const holders = [{ name: app.name, title: "app data", owner: app.name }];
   for (const { service_app: name, addon } of addons) if (name) holders.push({ name, title: addon, owner: app.name });
@@ -63,6 +63,7 @@ export async function dataTab({ app, may }) {
     "Add-on": (one) => (one.service_app ? link("app", one.service_app, one.addon) : one.addon),
     State: addonState,
     "Server?": (one) => (one.external ? "external" : "managed"),
+    "Size?": (one) => (one.size_bytes ? size(one.size_bytes) : undefined),
     "Variables?": (one) => code(one.variables.join(" ")),
     actions:
       may &&
@@ -73,11 +74,39 @@ export async function dataTab({ app, may }) {
   };
   return () => [
     section("Add-ons", sortable("row", addons, cells, "No add-ons."), may && button("Add add-on", () => addAddon(app, addons))),
+    addons.map((one) => Boolean(one.members?.length) && memberList(one, may)),
     holders.map((holder, index) => {
       const found = backups[index];
       return found && backupList(holder, found, may && (index > 0 || Boolean(app.data)), restores[index]);
     }),
   ];
+}
+
+/**
+ * @param {Schemas["Addon"]} addon
+ * @param {boolean} canChange
+ */
+function memberList({ app, addon, members = [] }, canChange) {
+  /** @param {string} to */
+  const switchOver = (to) =>
+    ask({
+      title: `Make ${to} the primary`,
+      about: `The connections of ${app} are closed, and writes pause for a few seconds.`,
+      verb: "Switch over",
+      done: "Switchover started",
+      apply: () => change("post", "/v1/apps/{app}/addons/{addon}/switchover", { app, addon }, { to }),
+    });
+  /** @type {Record<string, Column<Schemas["AddonMember"]>>} */
+  const cells = {
+    Member: (one) => (one.role === "retired" ? one.name : link("app", one.name, one.name)),
+    Role: ({ role }) => state(role, role === "primary" || role === "synchronous" ? "well" : role === "unknown" ? "bad" : "fair"),
+    Node: (one) => one.node,
+    Lag: (one) => (typeof one.lag_bytes === "number" ? size(one.lag_bytes) : undefined),
+    "Size?": (one) => (one.size_bytes ? size(one.size_bytes) : undefined),
+    actions:
+      canChange && ((one) => one.role === "synchronous" && rowButton("Make primary", one.name, () => switchOver(one.name))),
+  };
+  return section(`Members: ${addon}`, sortable(`members_${addon}`, members, cells, "No members."));
 }
 
 /**

@@ -1,0 +1,244 @@
+//! Forms, updates and dissolves the group of a replicated database. Each function returns the commands of its next step, or
+//! `None` if there is nothing to do.
+
+use super::hook::AddonHook;
+use super::operations::{Operation, new_credentials, propose};
+use super::provision::failed_deploy;
+use super::service::new_service;
+use super::variables::Credentials;
+use onward_statemachine::deployments::addons::replication::{self, Group, MEMBERS};
+use onward_statemachine::deployments::addons::{Configuration, Service, State};
+use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
+use onward_statemachine::deployments::data::{self, DirectoryCommand};
+use onward_statemachine::deployments::{instances, nodes};
+use onward_statemachine::{Command, Fault, Revision, View};
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long a member that runs may take to receive the primary's WAL, and a new one to find a node.
+const PATIENCE: Duration = Duration::from_secs(90);
+
+/// A major upgrade converts the service app alone.
+pub(super) fn wants_group(configuration: &Configuration) -> bool {
+    configuration.wanted().is_replicated() && configuration.upgrade.is_none()
+}
+
+/// Whether every member has all commits, except on drained nodes.
+fn is_complete(view: &dyn View, group: &Group) -> Result<bool, Fault> {
+    let drained = nodes::drained(view)?;
+    for member in group.members.iter().filter(|it| !group.is_in_sync(it)) {
+        if data::get(view, member)?.is_none_or(|data| !drained.contains_key(&data.node)) {
+            return Ok(false);
+        }
+    }
+    Ok(group.is_whole())
+}
+
+enum Step {
+    Done,
+    Deploy(Name, Box<Spec>, Revision),
+    /// A member is starting, which may include a clone of any size.
+    Busy,
+    /// With the reason to report if this lasts.
+    Stalled(String),
+    Failed(String),
+}
+
+impl Operation<'_> {
+    fn group(&self) -> Option<Group> {
+        self.pass
+            .read(|view| replication::get(view, &self.task.id))?
+            .group
+    }
+
+    /// A member without which a requested restart would stop all writes.
+    pub(super) fn failed_member(&self) -> Option<Name> {
+        let group = self.group().filter(|_| self.configuration.requested.is_some())?;
+        group.failed().next().cloned()
+    }
+
+    pub(super) fn check_replicas(&self, hook: &AddonHook, is_external: bool) -> Result<(), String> {
+        if self.options().is_replicated() && (is_external || !hook.supports("replicas")) {
+            return Err("only a managed PostgreSQL server has replicas".to_owned());
+        }
+        Ok(())
+    }
+
+    pub(super) fn check_nodes(&self) -> Result<(), String> {
+        let count = self.pass.read(|view| nodes::places(view)).len();
+        if count < MEMBERS as usize {
+            return Err(format!(
+                "{MEMBERS} replicas require {MEMBERS} servers or agents, and the site has {count}; add one with `onward node invite`"
+            ));
+        }
+        Ok(())
+    }
+
+    /// Lets a standby take over before a member restarts, and waits until the group is complete again.
+    pub(super) async fn hand_over(&self, member: &Name) {
+        let Some(group) = self.group().filter(|group| group.leader() == Some(member)) else {
+            return;
+        };
+        // If this fails, Patroni hands over when it stops, which only takes longer.
+        let switch_over = replication::Command::SwitchOver { to: None }.on(&self.task.id);
+        if !group.is_switching() && propose(self.pass, switch_over).await.is_err() {
+            return;
+        }
+        let is_done = |group: Group| {
+            let is_complete = self.pass.read(|view| is_complete(view, &group));
+            is_complete && group.leader() != Some(member)
+        };
+        let started = Instant::now();
+        while !self.group().is_none_or(is_done) && started.elapsed() < PATIENCE {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    fn restart(&self, service: &Service, reason: &str) -> Command {
+        let serving = self.pass.read(|view| instances::serving(view, &service.app));
+        Command::Instances(instances::Command::Restart {
+            app: service.app.clone(),
+            replaces: serving.and_then(|it| Some(it.active.first()?.ordinal)),
+            reason: reason.to_owned(),
+        })
+    }
+
+    pub(super) async fn dissolve(&self, service: &Service) -> Result<Option<Vec<Command>>, String> {
+        let started = Instant::now();
+        while let Some(group) = self.group() {
+            let dissolve = replication::Command::Dissolve.on(&self.task.id);
+            let close_chain = DirectoryCommand::CloseChain.on(&service.app);
+            if self.pass.read(|view| replication::is_superseded(view, &group)) {
+                return Ok(Some(vec![dissolve]));
+            } else if wants_group(&self.configuration) {
+                break;
+            } else if group.is_in_sync(&service.app) || group.is_orphaned() {
+                // The former primary may have archived commits that it never acknowledged.
+                let restart = self.restart(service, "the database continues with one server");
+                return Ok(Some(vec![dissolve, close_chain, restart]));
+            } else if started.elapsed() > PATIENCE {
+                let member = service.app.clone();
+                return Err(replication::Refusal::Behind { member }.to_string());
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(None)
+    }
+
+    /// The service app must have its database, and run alone.
+    pub(super) async fn form(
+        &self,
+        service: &Service,
+        credentials: &Credentials,
+    ) -> Result<Option<Vec<Command>>, String> {
+        if !wants_group(&self.configuration) || self.group().is_some() {
+            return Ok(None);
+        }
+        self.check_nodes()?;
+        self.run_in_instance(service, &["./hook", "check-replicas"], None)
+            .await?;
+        let version = self
+            .run_in_instance(service, &["./hook", "version"], None)
+            .await?;
+        let form = replication::Command::Form {
+            standbys: Vec::from_iter((1..MEMBERS).map(|_| new_service(&self.task.id, None).app)),
+            version: version.trim().to_owned(),
+        };
+        let credentials = Credentials {
+            group_password: new_credentials().password,
+            ..credentials.clone()
+        };
+        let mut commands = self.store_secret(service, &credentials)?;
+        commands.push(form.on(&self.task.id));
+        commands.push(self.restart(service, "the database gets replicas"));
+        Ok(Some(commands))
+    }
+
+    /// Gives the members the service app's declaration, one at a time, and waits until they work.
+    pub(super) async fn deploy_members(&self, service: &Service) -> Result<Option<Vec<Command>>, String> {
+        let mut progressed_at = Instant::now();
+        while let Some(group) = self.group() {
+            match self.pass.read(|view| self.next_step(view, &group)) {
+                Step::Done => break,
+                Step::Deploy(app, spec, expect) => {
+                    self.hand_over(&app).await;
+                    let member = Service {
+                        app,
+                        ..service.clone()
+                    };
+                    return self.deploy_with_hook(&member, *spec, expect).await.map(Some);
+                }
+                Step::Busy => progressed_at = Instant::now(),
+                Step::Stalled(_) if progressed_at.elapsed() < PATIENCE => {}
+                Step::Stalled(reason) | Step::Failed(reason) => return Err(reason),
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+        Ok(None)
+    }
+
+    fn next_step(&self, view: &dyn View, group: &Group) -> Result<Step, Fault> {
+        let Some(model) = apps::get(view, group.service())? else {
+            return Ok(Step::Done);
+        };
+        let unready = match group.failed().next() {
+            Some(member) => {
+                format!("member `{member}` does not receive the primary's log; see `onward logs {member}`")
+            }
+            None => "the database has no synchronous standby; see `onward addon members`".to_owned(),
+        };
+        // Otherwise, a rollout is a restart or a rebuild, which is up to the scheduler.
+        let is_requested = self.row.state == State::Creating;
+        // The primary comes last, because a standby cannot follow one that has higher limits.
+        let mut members = Vec::from_iter(&group.members[1..]);
+        members.sort_by_key(|member| group.leader() == Some(member));
+        for member in members {
+            let stored = apps::get(view, member)?;
+            let serving = instances::serving(view, member)?.unwrap_or_default();
+            let has_served = serving.release.is_some();
+            let mut spec = Spec {
+                backup: Backup {
+                    scheduled: false,
+                    ..Backup::default()
+                },
+                ..model.spec.clone()
+            };
+            if let Some(stored) = stored.as_ref().filter(|_| has_served) {
+                spec.placement = stored.spec.placement.clone();
+            }
+            if serving.rollout.is_some() && (is_requested || !has_served) {
+                return Ok(match instances::pending(view, member)? {
+                    Some(reason) => Step::Stalled(format!("cannot place member `{member}`: {reason}")),
+                    None => Step::Busy,
+                });
+            }
+            let is_current = stored.as_ref().is_some_and(|it| it.spec == spec);
+            let since = self.task.requested.max(group.formed);
+            if let Some(reason) = failed_deploy(view, member, since)?.filter(|_| is_current) {
+                return Ok(Step::Failed(format!(
+                    "member `{member}` does not start: {reason}"
+                )));
+            }
+            if is_current && has_served {
+                continue;
+            }
+            // A restart must leave a standby for the primary, and a new member must avoid the nodes of the earlier ones.
+            let mut is_due = group.is_led() && (!has_served || is_complete(view, group)?);
+            for earlier in group.members.iter().take_while(|it| *it != member) {
+                is_due &= data::get(view, earlier)?.is_some();
+            }
+            if !is_due {
+                return Ok(Step::Stalled(unready));
+            }
+            let expect = stored.map_or(Revision(0), |it| it.modified);
+            return Ok(Step::Deploy(member.clone(), Box::new(spec), expect));
+        }
+        let is_done =
+            is_complete(view, group)? || (group.is_strict && self.configuration.requested.is_none());
+        Ok(if is_done {
+            Step::Done
+        } else {
+            Step::Stalled(unready)
+        })
+    }
+}

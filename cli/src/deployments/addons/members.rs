@@ -1,0 +1,108 @@
+//! `onward addon members` and `switchover`.
+
+use super::{POLL_INTERVAL, START_TIMEOUT, Target};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, printable, size};
+use clap::Args;
+use onward_api_client::client::Consistency;
+use onward_api_client::wire::addons::{Addon, AddonMember, SwitchOver};
+use std::time::Instant;
+
+/// Arguments of `addon switchover`.
+#[derive(Debug, Args)]
+pub struct Switchover {
+    #[command(flatten)]
+    target: Target,
+    /// The member that is to become the primary [default: a synchronous standby]
+    #[arg(long, value_name = "MEMBER")]
+    to: Option<String>,
+}
+
+pub(super) fn primary(addon: &Addon) -> Option<&AddonMember> {
+    addon.members.iter().find(|member| member.role == "primary")
+}
+
+pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
+    target.get(&session.client).await?;
+    let mut listed = session.client.addon_list_with_figures(&target.app).await?;
+    listed.value.addons.retain(|addon| addon.addon == target.kind);
+    let members = Vec::from_iter(listed.value.addons.iter().flat_map(|addon| &addon.members));
+    if members.is_empty() {
+        session.output.message(&format!(
+            "{target} is not replicated; see `onward addon set --help` for --replicas"
+        ));
+    }
+    session.output.show(&listed, |_| {
+        let mut table = Table::new(&["MEMBER", "NODE", "ROLE", "LAG", "SIZE"], &[]);
+        for member in &members {
+            let tone = match member.role.as_str() {
+                "primary" | "synchronous" => Tone::Good,
+                "unknown" => Tone::Bad,
+                _ => Tone::Fair,
+            };
+            table.push(vec![
+                Cell::from(&member.name),
+                Cell::maybe(member.node),
+                Cell::toned(&member.role, tone),
+                Cell::maybe(member.lag_bytes.map(size)),
+                Cell::maybe(member.size_bytes.map(size)),
+            ]);
+        }
+        table
+    })
+}
+
+pub(super) async fn switch_over(session: &mut Session<'_>, Switchover { target, to }: Switchover) -> Result {
+    let Target { app, kind } = &target;
+    let before = target.find(&session.client).await?;
+    let former = before
+        .as_ref()
+        .and_then(|it| primary(&it.value))
+        .map(|it| it.name.clone());
+    let is_member = |name: &String| {
+        before
+            .iter()
+            .flat_map(|it| &it.value.members)
+            .any(|it| it.name == *name)
+    };
+    if let Some(name) = to.as_ref().filter(|name| former.is_some() && !is_member(name)) {
+        return Err(Failure::Refused(format!(
+            "{target} has no member `{}`; see `onward addon members {app} {kind}`",
+            printable(name)
+        )));
+    }
+    if let Some(addon) = before.filter(|_| to.is_some() && to == former) {
+        return session
+            .output
+            .done(&addon, |_| "that member is already the primary".to_owned());
+    }
+    let mut request = SwitchOver::default();
+    request.to.clone_from(&to);
+    let requested = session.client.addon_switch_over(app, kind, &request).await?;
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(requested.revision));
+    let started = Instant::now();
+    while started.elapsed() < START_TIMEOUT {
+        // Commits resume once the new primary has a standby.
+        if let Some(addon) = target.find(&client).await?
+            && let Some(new) = primary(&addon.value).filter(|it| Some(&it.name) != former.as_ref())
+            && addon
+                .value
+                .members
+                .iter()
+                .any(|member| member.role == "synchronous")
+        {
+            let message = format!("member {} is the primary of {target}", printable(&new.name));
+            if to.is_some_and(|to| to != new.name) {
+                return Err(Failure::Refused(format!("another member took over: {message}")));
+            }
+            return session.output.done(&addon, |_| message.clone());
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Err(Failure::Unknown(format!(
+        "no standby has taken over after {} s; see `onward addon members {app} {kind}`",
+        START_TIMEOUT.as_secs()
+    )))
+}

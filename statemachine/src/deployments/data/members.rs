@@ -1,0 +1,78 @@
+//! The rules for the directories of a replicated database, of which each member has one.
+
+use super::draft::{Draft, Verdict};
+use super::{DirectoryEvent, Event, Refusal, backups, directories, get, needed_nodes};
+use crate::core::{Fault, NodeId, View};
+use crate::deployments::addons::replication::{self, Group};
+use crate::deployments::apps::Name;
+use crate::deployments::instances;
+use std::collections::BTreeSet;
+
+/// The nodes that a member must avoid.
+pub fn nodes_of_other_members(view: &dyn View, group: &Group, app: &Name) -> Result<BTreeSet<NodeId>, Fault> {
+    let mut nodes = BTreeSet::new();
+    for other in group.members.iter().filter(|member| *member != app) {
+        let data = get(view, other)?;
+        nodes.extend(needed_nodes(
+            data.as_ref(),
+            &directories(view, other)?,
+            &backups(view, other)?,
+        ));
+        // A member that has only just been placed has not reported its directory yet.
+        if let Some(number) = instances::serving(view, other)?.and_then(|serving| serving.rollout) {
+            nodes.extend(instances::rollout(view, other, number)?.and_then(|rollout| rollout.node));
+        }
+    }
+    Ok(nodes)
+}
+
+impl Draft<'_> {
+    fn group(&self) -> Result<Option<Group>, Fault> {
+        Ok(replication::working_group(self.view, &self.app)?.map(|(_, group)| group))
+    }
+
+    /// Only the service app's directory is kept for an undo, so it must have every commit, unless the database is down anyway.
+    pub(super) fn check_may_leave_group(&self) -> Verdict {
+        match self.group()? {
+            Some(group) if *group.service() != self.app => self.refuse(|app| Refusal::IsMember { app }),
+            Some(group) if group.accepts_writes() && !group.is_in_sync(&self.app) => {
+                self.refuse(|app| Refusal::MemberBehind { app })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn check_is_free_of_members(&self, node: NodeId) -> Verdict {
+        match self.group()? {
+            Some(group) if nodes_of_other_members(self.view, &group, &self.app)?.contains(&node) => {
+                self.refuse(|app| Refusal::MemberOnNode { app, node })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    pub(super) fn can_rebuild(&self) -> Result<bool, Fault> {
+        Ok(self.group()?.is_some_and(|group| group.can_rebuild(&self.app)))
+    }
+
+    pub(super) fn rebuild(&mut self) -> Verdict {
+        if self.data.is_none() || !self.can_rebuild()? {
+            return self.refuse(|app| Refusal::NotRebuildable { app });
+        }
+        self.make_way_for_move()?;
+        self.restart_without_directory();
+        Ok(())
+    }
+
+    /// Unlike [`Draft::drop_data`], this keeps the generation's backups current.
+    pub(super) fn drop_for_rebuild(&mut self) {
+        self.record(DirectoryEvent::Rebuilding);
+        self.events.push(Event::GivenUp {
+            app: self.app.clone(),
+        });
+        self.record(DirectoryEvent::Switched {
+            to: None,
+            is_installing: false,
+        });
+    }
+}
