@@ -2,7 +2,7 @@
 
 use crate::checks::{Check, violation};
 use crate::host::{Host, Kind};
-use crate::site::{App, Site};
+use crate::site::{App, Member, Site};
 use crate::timeline::Topic;
 use anyhow::{Context, ensure};
 use onward_jepsen::net::Namespace;
@@ -204,17 +204,31 @@ impl<'a> Site<'a> {
         id.with_context(|| format!("host {} is not in the cluster", host.number))
     }
 
+    /// The members of an app's database whose role begins with `role`.
+    pub async fn members(&self, app: &App, role: &str) -> anyhow::Result<Vec<Member>> {
+        let listed = self.query(&format!("addons?app={}", app.name)).await?;
+        let mut found = Vec::new();
+        for member in items(&listed["addons"][0]["members"]) {
+            if text(&member["role"]).starts_with(role) {
+                let name = text(&member["name"]);
+                let host = self.host_of(&name).await.map(|host| host.number);
+                found.push(Member { name, host });
+            }
+        }
+        Ok(found)
+    }
+
+    async fn host_of(&self, app: &str) -> Option<&Host<'a>> {
+        let found = self.try_query(self.any_server(), &format!("apps/{app}")).await?;
+        let path = text(&found["data"]["path"]);
+        self.nodes()
+            .into_iter()
+            .find(|host| std::path::Path::new(&path).starts_with(&host.disk))
+    }
+
     /// The host that has an app's current data.
     pub async fn home_of(&self, app: &App) -> anyhow::Result<&Host<'a>> {
-        let find = async || {
-            let found = self
-                .try_query(self.any_server(), &format!("apps/{}", app.holder()))
-                .await?;
-            let path = text(&found["data"]["path"]);
-            self.nodes()
-                .into_iter()
-                .find(|host| std::path::Path::new(&path).starts_with(&host.disk))
-        };
+        let find = async || self.host_of(&app.holder()).await;
         self.wait_for(&format!("app `{}` has data", app.holder()), find)
             .await
     }

@@ -36,6 +36,13 @@ pub struct App {
     pub backups: RefCell<BTreeMap<(u64, String), Option<Snapshot>>>,
     /// Whether the operator has destroyed the disk with the current data, and must restore a backup.
     pub is_lost: Cell<bool>,
+    pub is_replicated: Cell<bool>,
+}
+
+/// A member of a replicated database.
+pub struct Member {
+    pub name: String,
+    pub host: Option<u64>,
 }
 
 pub struct ClusterBackup {
@@ -43,6 +50,7 @@ pub struct ClusterBackup {
     pub recovery_key: String,
     /// For each of [`Site::replicated`].
     pub snapshots: Vec<Snapshot>,
+    pub has_replicas: bool,
 }
 
 pub struct Site<'a> {
@@ -79,6 +87,7 @@ impl App {
             store: Store::app(name),
             backups: RefCell::default(),
             is_lost: Cell::new(false),
+            is_replicated: Cell::new(false),
         }
     }
 
@@ -147,6 +156,11 @@ impl<'a> Site<'a> {
             .into_iter()
             .max_by_key(rank)
             .expect("a site has a voter")
+    }
+
+    pub fn managed(&self) -> &App {
+        let found = self.apps.iter().find(|app| app.database == Database::Managed);
+        found.expect("the site has a managed database")
     }
 
     /// The apps whose data is on a node's disk.

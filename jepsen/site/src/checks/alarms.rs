@@ -54,6 +54,9 @@ pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
             }
         }
         for app in &site.apps {
+            if app.is_replicated.get() && site.members(app, "synchronous").await?.len() != 2 {
+                problems.push(format!("the database of {} lacks a standby", app.name));
+            }
             if backups::is_busy(site, app).await {
                 problems.push(format!(
                     "a backup, restore or move of {} is in progress",

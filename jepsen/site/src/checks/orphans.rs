@@ -55,11 +55,27 @@ async fn processes(site: &Site<'_>, app: &App) -> anyhow::Result<Option<String>>
             app.name
         )));
     }
+    let is_server = |line: &str| line.starts_with("postgres\0-D\0");
+    let is_member = |line: &str| line.contains("\0--cluster_name=");
     let mut writers = match app.database {
         Database::Sqlite => replicas,
-        Database::Managed => running(site, |line| line.starts_with("postgres\0-D\0")),
+        Database::Managed => running(site, |line| is_server(line) && !is_member(line)),
         Database::External => return Ok(None),
     };
+    if app.database == Database::Managed {
+        let members = running(site, |line| is_server(line) && is_member(line));
+        let expected = site.members(app, "").await?.into_iter().map(|it| it.host);
+        let mut expected = Vec::from_iter(expected.flatten());
+        expected.sort_unstable();
+        if members != expected || (app.is_replicated.get() && !writers.is_empty()) {
+            return Ok(Some(format!(
+                "the database of {} has members on hosts {expected:?}, but runs on {members:?} and alone on {writers:?}",
+                app.name
+            )));
+        } else if app.is_replicated.get() {
+            return Ok(None);
+        }
+    }
     writers.dedup();
     Ok((writers.len() != 1).then(|| format!("the data of {} has writers on hosts {writers:?}", app.name)))
 }

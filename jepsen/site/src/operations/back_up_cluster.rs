@@ -18,6 +18,7 @@ pub async fn insist(site: &Site<'_>) -> anyhow::Result<()> {
     let stores = site.replicated.iter().zip(before);
     site.cluster_backup.replace(Some(ClusterBackup {
         file,
+        has_replicas: site.managed().is_replicated.get(),
         recovery_key: site.recovery_key.borrow().clone(),
         snapshots: stores
             .map(|(store, before)| store.ledger.borrow().snapshot(before))

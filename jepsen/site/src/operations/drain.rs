@@ -12,7 +12,12 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         .run_or_add(&format!("node drain {id} --wait 30"), "--move-data")
         .await;
     if drained.is_ok() {
-        for app in site.apps_with_data() {
+        // A standby stays on a drained node.
+        for app in site
+            .apps_with_data()
+            .into_iter()
+            .filter(|app| !app.is_replicated.get())
+        {
             let failure = format!("node {id} is drained, but still has the data of {}", app.name);
             ensure!(
                 site.home_of(app).await?.number != host.number,

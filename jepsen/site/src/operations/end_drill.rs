@@ -16,6 +16,9 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     site.expect("the drill has ended", has_ended).await?;
     site.join_others(first, true).await?;
     for app in &site.apps {
+        for member in site.members(app, "").await? {
+            site.insist(&format!("app start {}", member.name)).await?;
+        }
         site.insist(&format!("app start {}", app.holder())).await?;
         site.insist(&format!("app start {}", app.name)).await?;
     }

@@ -12,7 +12,8 @@ const SPOIL: &str = "DROP TABLE IF EXISTS spoiled; \
 const REPAIR: &str = "DROP TABLE IF EXISTS spoiled;\n\\! rmdir $DATA_DIR/postgres/data/pg_tblspc/unused\n";
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
-    let apps = Vec::from_iter(site.apps.iter().filter(|app| app.database != Database::Sqlite));
+    let can_be_spoiled = |app: &&App| app.database != Database::Sqlite && !app.is_replicated.get();
+    let apps = Vec::from_iter(site.apps.iter().filter(can_be_spoiled));
     let app = *pick(&apps, &mut random);
     sql(site, app, SPOIL).await?;
     let spoiled = site

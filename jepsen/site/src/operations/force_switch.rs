@@ -10,7 +10,12 @@ pub async fn run(site: &Site<'_>, _: Random) -> anyhow::Result<()> {
     let (old, new) = (site.voters(), site.observers());
     let mut stranded = Vec::new();
     for app in &site.apps {
-        if site.is_voter(site.home_of(app).await?) {
+        let members = site.members(app, "").await?;
+        let survives = members
+            .iter()
+            .filter_map(|it| it.host)
+            .any(|host| !site.is_voter(site.host(host)));
+        if site.is_voter(site.home_of(app).await?) && !survives {
             stranded.push(app);
         }
     }

@@ -7,7 +7,8 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let host = *pick(&site.dispensable(), &mut random);
     let id = site.id_of(host).await?;
     for app in &site.apps {
-        app.is_lost.set(site.home_of(app).await?.number == host.number);
+        app.is_lost
+            .set(!app.is_replicated.get() && site.home_of(app).await?.number == host.number);
     }
     host.wipe()?;
     site.join(host, Some(id)).await

@@ -31,6 +31,7 @@ mod back_up_cluster;
 mod drain;
 mod drill;
 mod end_drill;
+mod fail_over;
 mod failed_restore;
 mod force_switch;
 mod import;
@@ -40,6 +41,7 @@ pub mod push;
 mod recover;
 mod remove_node;
 mod replace_node;
+mod replicate;
 mod restore;
 mod restore_cluster;
 mod roll_back;
@@ -55,6 +57,7 @@ operations![
     drain,
     drill,
     end_drill,
+    fail_over,
     failed_restore,
     force_switch,
     import,
@@ -64,6 +67,7 @@ operations![
     recover,
     remove_node,
     replace_node,
+    replicate,
     restore,
     restore_cluster,
     roll_back,

@@ -8,7 +8,12 @@ use anyhow::ensure;
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let app = *pick(&site.apps_with_data(), &mut random);
     let source = site.home_of(app).await?.number;
-    let targets = Vec::from_iter(site.workers().into_iter().filter(|host| host.number != source));
+    let taken = Vec::from_iter(site.members(app, "").await?.iter().filter_map(|it| it.host));
+    let mut targets = site.workers();
+    targets.retain(|host| host.number != source && !taken.contains(&host.number));
+    if targets.is_empty() {
+        return super::replicate::set(site, false).await;
+    }
     let target = *pick(&targets, &mut random);
     let line = format!("app move {} {}", app.holder(), site.id_of(target).await?);
     let outcome = site.attempt(&line).await?;

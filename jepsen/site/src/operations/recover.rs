@@ -3,16 +3,11 @@
 use super::{Random, back_up, restore};
 use crate::checks::backups;
 use crate::operator::{Outcome, pause};
-use crate::site::{Database, Site};
-use anyhow::Context;
+use crate::site::Site;
 use rand::RngExt;
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
-    let app = site
-        .apps
-        .iter()
-        .find(|app| app.database == Database::Managed)
-        .context("no managed database")?;
+    let app = site.managed();
     if site.query(&format!("apps/{}/backups", app.holder())).await?["recoverable"].is_null() {
         // The add-on is from an earlier release.
         site.insist(&format!("{} --recovery-days 7", app.command("set")))

@@ -6,6 +6,10 @@ use crate::site::Site;
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let host = *pick(&site.dispensable(), &mut random);
+    // The members of a database need three nodes.
+    if site.managed().is_replicated.get() && site.workers().len() <= 3 {
+        super::replicate::set(site, false).await?;
+    }
     let noun = if host.kind == Kind::Server {
         "cluster"
     } else {

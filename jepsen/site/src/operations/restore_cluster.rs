@@ -14,6 +14,14 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
 
 /// Shuts down all nodes, and restores the cluster on one of them.
 pub async fn replace_cluster(site: &Site<'_>, first: &Host<'_>, flag: &str) -> anyhow::Result<()> {
+    let had_replicas = site
+        .cluster_backup
+        .borrow()
+        .as_ref()
+        .is_some_and(|it| it.has_replicas);
+    if had_replicas || site.managed().is_replicated.get() {
+        super::back_up_cluster::insist(site).await?;
+    }
     for host in site.nodes() {
         match host.kind {
             Kind::Server => host.clear_data_dir()?,
