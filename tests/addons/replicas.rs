@@ -175,6 +175,7 @@ impl Writer {
     }
 
     /// Checks that writes succeed and that none was lost, and prints the longest pause.
+    #[expect(clippy::print_stdout, reason = "the test prints its measurements")]
     fn finish(self, fault: &str) {
         self.wait_for_rows(100);
         let rows = self.rows();
@@ -463,8 +464,8 @@ fn restore_an_older_cluster(is_service_behind: bool) {
     ));
     let _server = cluster.revive(node.id);
     eventually("the database waits for a decision", || {
-        let alarms = cluster.cli(&["alarm", "list"]).stdout;
-        String::from_utf8_lossy(&alarms).contains("after the cluster's backup")
+        let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
+        log.contains("after the cluster's backup")
     });
     if is_service_behind {
         std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");

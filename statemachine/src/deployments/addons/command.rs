@@ -108,7 +108,7 @@ impl Needs for Command {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
             Command::Report { .. } | Command::Replication { .. } => {
-                need(Verb::Write, Kind::Cluster, Objects::ONLY)
+                need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
         }
     }
