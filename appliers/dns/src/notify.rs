@@ -21,6 +21,13 @@ use tokio::time::{sleep, timeout};
 
 /// The minimum interval between notifications for a zone that keeps changing.
 const PAUSE: Duration = Duration::from_millis(200);
+/// The delays after which a change is announced again. A secondary may have queried a server that had not applied the change yet,
+/// and NSD drops a NOTIFY that arrives during a transfer. Either would leave it stale until the zone's refresh interval.
+const REPEATS: [Duration; 3] = [
+    Duration::from_secs(2),
+    Duration::from_secs(8),
+    Duration::from_secs(30),
+];
 /// The first timeout for a server's acknowledgement; it doubles with each retry.
 const ANSWER: Duration = Duration::from_secs(1);
 const TRIES: u32 = 5;
@@ -46,6 +53,8 @@ pub struct Notifier {
     revision: Option<Revision>,
     /// The last [`fingerprint`], with its time and revision.
     services: Option<(u32, Instant, Revision)>,
+    /// For the zones that changed recently: when to send the next NOTIFY, and the delays of the ones after it.
+    pending: HashMap<Name, (Instant, &'static [Duration])>,
 }
 
 impl Notifier {
@@ -58,7 +67,47 @@ impl Notifier {
             serials: HashMap::new(),
             revision: None,
             services: None,
+            pending: HashMap::new(),
         }
+    }
+
+    /// Schedules a NOTIFY for each zone whose serial has changed.
+    fn find_changes(&mut self, pass: &Pass) {
+        let applied = pass.status.applied;
+        let is_current = |&(_, at, revision): &(u32, Instant, Revision)| {
+            revision == applied || at.elapsed() < SERVICES_PAUSE
+        };
+        let services = match self.services.filter(is_current) {
+            Some(_) if self.revision == Some(applied) => return,
+            Some(services) => services,
+            None => (pass.read(fingerprint), Instant::now(), applied),
+        };
+        let mut serials = pass.read(serials);
+        serials.insert(self.own.clone(), services.0);
+        self.pending.retain(|zone, _| serials.contains_key(zone));
+        for (zone, serial) in &serials {
+            if self.serials.get(zone) != Some(serial) {
+                self.pending.insert(zone.clone(), (Instant::now(), &REPEATS));
+            }
+        }
+        (self.serials, self.revision, self.services) = (serials, Some(applied), Some(services));
+    }
+
+    /// Returns the zones whose NOTIFY is due, and schedules their repetition.
+    fn take_due(&mut self, now: Instant) -> Vec<Name> {
+        let mut due = Vec::new();
+        self.pending.retain(|zone, (at, delays)| {
+            if *at > now {
+                return true;
+            }
+            due.push(zone.clone());
+            let Some((delay, later)) = delays.split_first() else {
+                return false;
+            };
+            (*at, *delays) = (now + *delay, later);
+            true
+        });
+        due
     }
 
     /// An alarm for each secondary that took the NOTIFY of no zone lately. One that has only some zones refuses the others.
@@ -85,48 +134,26 @@ impl Applier for Notifier {
     const INTERVAL: Duration = Duration::from_secs(1);
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        let (applied, next) = (
-            pass.status.applied,
-            Next::new("waiting for changes").or_after_change(PAUSE),
-        );
         pass.set_alarms(self.alarms());
-        let is_current = |&(_, at, revision): &(u32, Instant, Revision)| {
-            revision == applied || at.elapsed() < SERVICES_PAUSE
-        };
-        let services = match self.services.filter(is_current) {
-            Some(_) if self.revision == Some(applied) => return Ok(next),
-            Some(services) => services,
-            None => (pass.read(fingerprint), Instant::now(), applied),
-        };
-        let mut serials = pass.read(serials);
-        serials.insert(self.own.clone(), services.0);
-        for (zone, _) in serials
-            .iter()
-            .filter(|(zone, serial)| self.serials.get(zone) != Some(serial))
-        {
+        self.find_changes(pass);
+        for zone in self.take_due(Instant::now()) {
             for secondary in &self.secondaries {
-                let (slots, telling) = (
-                    Arc::clone(&self.slots),
-                    tell(
-                        zone.clone(),
-                        secondary.0,
-                        pass.clone(),
-                        Arc::clone(&self.failures),
-                    ),
-                );
+                let slots = Arc::clone(&self.slots);
+                let failures = Arc::clone(&self.failures);
+                let sending = tell(zone.clone(), secondary.0, pass.clone(), failures);
                 tokio::spawn(async move {
                     let _slot = slots.acquire().await;
-                    telling.await;
+                    sending.await;
                 });
             }
         }
-        (self.serials, self.revision, self.services) = (serials, Some(applied), Some(services));
-        Ok(next)
+        Ok(Next::new("waiting for changes").or_after_change(PAUSE))
     }
 
     /// A new leader sends NOTIFY for all zones: the previous one may have died before it did.
     fn step_down(&mut self) {
         self.serials.clear();
+        self.pending.clear();
         self.services = None;
     }
 }
@@ -233,5 +260,20 @@ mod tests {
         notifier.services.as_mut().expect("they were read").1 -= SERVICES_PAUSE;
         node.run_once(&mut notifier).await.expect("a pass");
         assert_ne!(notifier.serials, before);
+    }
+
+    #[tokio::test]
+    async fn a_change_is_announced_again_a_limited_number_of_times() {
+        let node = SingleNode::newest();
+        let zone: Name = "own".parse().expect("a name");
+        let mut notifier = Notifier::new(Vec::new(), zone.clone());
+        node.run_once(&mut notifier).await.expect("a pass");
+        let mut now = notifier.pending[&zone].0 - REPEATS[0];
+        for delay in REPEATS {
+            assert_eq!(notifier.take_due(now + delay / 2), []);
+            now += delay;
+            assert_eq!(notifier.take_due(now), std::slice::from_ref(&zone));
+        }
+        assert!(notifier.pending.is_empty());
     }
 }
