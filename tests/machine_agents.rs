@@ -1,10 +1,11 @@
 //! Machines that join as agents with the boot templates in `examples/agents`, and are then rebooted and retired.
 
+use crate::addons::replicas;
 use crate::console::console_of;
 use crate::power::{certificate, put_accounts};
 use crate::running::{RUN, Source, answers, copies, declare, json, told};
 use crate::support::agents::OwnAgent;
-use crate::support::{Cluster, Process, agents, eventually, http_builder};
+use crate::support::{Cluster, Process, agents, eventually, eventually_within, http_builder};
 use reqwest::Method;
 use serde_json::{Value, json};
 use std::fs;
@@ -27,7 +28,10 @@ const IGNITION: &str = "ignition/S1";
 
 /// Starts a server with the shipped templates, and registers machine `S1` with these additional flags.
 fn site(flags: &str) -> Cluster {
-    let cluster = Cluster::start_with_keys(1);
+    register_machine(Cluster::start_with_keys(1), flags)
+}
+
+fn register_machine(cluster: Cluster, flags: &str) -> Cluster {
     let plan = cluster.file("plan.yaml", PLAN);
     told(&cluster, &format!("apply -f {plan} -f examples/agents --yes"));
     told(
@@ -273,4 +277,39 @@ fn a_machine_is_drained_before_a_reboot_and_a_retirement() {
     assert_eq!(agent.process.ended().code(), Some(65));
     assert!(cluster.listed(id).is_null());
     answers(&cluster, "web", "one -");
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn a_replicated_database_switches_over_before_a_reboot() {
+    let flags = format!("--bmc-kind redfish --bmc-address {BMC}");
+    let cluster = register_machine(replicas::start(1, 2, &[]), &flags);
+    let _bmc = start_bmc(cluster.dir.path());
+    put_accounts(&cluster, "me:to@ken\n");
+    let (id, _agent) = boot(&cluster);
+    let members = replicas::create(&cluster, "");
+    if let Some(member) = members[1..].iter().find(|it| it.node == id) {
+        told(
+            &cluster,
+            &format!("addon switchover shop postgres --to {}", member.name),
+        );
+    }
+    let members = replicas::whole(&cluster);
+    assert_eq!(members[0].node, id);
+
+    let writer = replicas::Writer::start(&cluster, &members[1]);
+    told(
+        &cluster,
+        "machine reboot start S1 --ready-timeout 10m --no-wait --yes",
+    );
+    eventually_within(replicas::PATIENCE, "the machine is power cycled", || {
+        json(&cluster, "machine power status S1")[0]["power"]["action"] == "cycle"
+    });
+    let needed = ["primary", "synchronous"].map(|role| replicas::with_role(&cluster, role));
+    let needed = needed.concat();
+    assert!(
+        needed.len() == 2 && needed.iter().all(|it| it.node != id),
+        "{needed:?}"
+    );
+    writer.finish("rolling reboot");
 }

@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 /// A failover takes half a minute, and a clone on a busy machine longer.
-const PATIENCE: Duration = Duration::from_secs(300);
+pub const PATIENCE: Duration = Duration::from_secs(300);
 /// Inserts rows through the URL in its environment, and prints each acknowledged ID with the time.
 const WRITER: &str = r#"
 import os, psycopg2, time
@@ -46,11 +46,11 @@ fn patroni() -> String {
     said(&script.expect("the script runs")).trim().to_owned()
 }
 
-fn path() -> String {
+pub fn path() -> String {
     format!("{}:{}", patroni(), std::env::var("PATH").unwrap_or_default())
 }
 
-fn start(servers: usize, agents: usize, environment: &[(&str, &str)]) -> Cluster {
+pub fn start(servers: usize, agents: usize, environment: &[(&str, &str)]) -> Cluster {
     let (servers, agents) = (servers.to_string(), agents.to_string());
     let path = path();
     let variables = [("PATH", path.as_str())]
@@ -66,12 +66,12 @@ fn start(servers: usize, agents: usize, environment: &[(&str, &str)]) -> Cluster
 }
 
 #[derive(Debug, Clone, PartialEq)]
-struct Member {
-    name: String,
-    node: u64,
+pub struct Member {
+    pub name: String,
+    pub node: u64,
 }
 
-fn with_role(cluster: &Cluster, role: &str) -> Vec<Member> {
+pub fn with_role(cluster: &Cluster, role: &str) -> Vec<Member> {
     let listed: Value =
         serde_json::from_slice(&cluster.cli(&["addon", "list", "-o", "json"]).stdout).unwrap_or_default();
     let all = listed["addons"][0]["members"].as_array().into_iter().flatten();
@@ -85,7 +85,7 @@ fn with_role(cluster: &Cluster, role: &str) -> Vec<Member> {
 }
 
 /// Waits until all members have every commit, and returns them with the primary first.
-fn whole(cluster: &Cluster) -> Vec<Member> {
+pub fn whole(cluster: &Cluster) -> Vec<Member> {
     let mut members = Vec::new();
     eventually_within(PATIENCE, "the primary has two synchronous standbys", || {
         members = [with_role(cluster, "primary"), with_role(cluster, "synchronous")].concat();
@@ -137,7 +137,7 @@ fn send(pids: &[u32], what: Signal) {
     pids.iter().for_each(|pid| signal(*pid, what));
 }
 
-struct Writer {
+pub struct Writer {
     url: String,
     process: Process,
     output: tempfile::NamedTempFile,
@@ -145,7 +145,7 @@ struct Writer {
 
 impl Writer {
     /// Writes as an app on the node of a member would.
-    fn start(cluster: &Cluster, beside: &Member) -> Writer {
+    pub fn start(cluster: &Cluster, beside: &Member) -> Writer {
         let url = url(cluster, beside, "DATABASE_URL");
         let output = tempfile::NamedTempFile::new().expect("a file");
         let child = Command::new("/usr/bin/python3")
@@ -176,7 +176,7 @@ impl Writer {
 
     /// Checks that writes succeed and that none was lost, and prints the longest pause.
     #[expect(clippy::print_stdout, reason = "the test prints its measurements")]
-    fn finish(self, fault: &str) {
+    pub fn finish(self, fault: &str) {
         self.wait_for_rows(100);
         let rows = self.rows();
         self.process.kill();
@@ -192,7 +192,7 @@ impl Writer {
     }
 }
 
-fn create(cluster: &Cluster, flags: &str) -> Vec<Member> {
+pub fn create(cluster: &Cluster, flags: &str) -> Vec<Member> {
     told(
         cluster,
         format!("addon add shop postgres --replicas 3 {flags}").trim(),
@@ -468,6 +468,8 @@ fn restore_an_older_cluster(is_service_behind: bool) {
         log.contains("after the cluster's backup")
     });
     if is_service_behind {
+        // No other request stands for the decision.
+        cluster.refusal(&["addon", "set", "shop", "postgres", "--memory", "512"]);
         std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");
         let mut copy = Command::new("cp");
         said(&run(
@@ -476,6 +478,8 @@ fn restore_an_older_cluster(is_service_behind: bool) {
         ));
     }
     told(&cluster, "addon set shop postgres --replicas 1");
+    assert_eq!(count(&cluster), "100");
+    told(&cluster, &format!("app restart {}", service.name));
     assert_eq!(count(&cluster), "100");
 }
 

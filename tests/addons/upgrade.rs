@@ -2,6 +2,7 @@
 
 use super::backups::{build_image, cluster_with};
 use super::postgres::sql;
+use super::replicas;
 use crate::running::told;
 use crate::support::engine::Engine;
 use crate::support::{Cluster, command::said};
@@ -105,4 +106,20 @@ fn an_image_is_upgraded_or_nothing_changes() {
     let cluster = cluster_with(&engine);
     told(&cluster, "addon add shop postgres --image database:old");
     check_upgrade(&cluster, ["--image database:old", "--image database:new"]);
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn a_replicated_database_is_upgraded_with_the_commits_of_its_primary() {
+    let path = format!("{}:{}/bin", replicas::path(), newer());
+    let cluster = replicas::start(3, 0, &[("PATH", &path)]);
+    replicas::create(&cluster, &format!("--server-version {}", older()));
+    told(&cluster, "addon switchover shop postgres");
+    replicas::whole(&cluster);
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    told(&cluster, "addon upgrade shop postgres 17 --yes");
+    replicas::whole(&cluster);
+    told(&cluster, "addon switchover shop postgres");
+    let state = "SELECT current_setting('server_version_num')::int / 10000, count(*) FROM orders";
+    assert_eq!(sql(&cluster, "shop", state), "17|1");
 }

@@ -2,6 +2,7 @@
 
 pub mod releases;
 
+use crate::addons::replicas;
 use crate::console::console_of;
 use crate::support::alone::text;
 use crate::support::load::{Load, check_acknowledged};
@@ -174,6 +175,29 @@ impl Site {
 fn servers_and_agents_upgrade_and_roll_back_under_load() {
     let site = Site::of(Cluster::start_with_agents(3, 3));
     site.upgrade_under_load(&wrapper(&site.newer, "onward.sh", "true"));
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn a_replicated_database_switches_over_before_its_primary_is_upgraded() {
+    let site = Site::of(replicas::start(1, 3, &[]));
+    let cluster = &site.cluster;
+    let members = replicas::create(cluster, "");
+    let writer = replicas::Writer::start(cluster, &members[1]);
+    let release = site.release("release", "true", &[]);
+    cluster.ok(&["cluster", "upgrade", &release, "--canary", "1s"]);
+    site.assert_agents_run(&newer_version());
+    replicas::whole(cluster);
+    writer.finish("upgrade");
+    let after = site.upgrade()["id"].to_string();
+    crate::machine_agents::assert_order(
+        &site.json(&["event", "list", "--after", &after, "--limit", "1000"]),
+        &[
+            serde_json::json!({"step": "switchover_requested"}),
+            serde_json::json!({"step": "primary_elected"}),
+            serde_json::json!({"event": "upgrade_ordered", "nodes": [members[0].node]}),
+        ],
+    );
 }
 
 #[test]

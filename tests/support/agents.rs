@@ -59,11 +59,15 @@ pub fn run(dir: &Path) -> OwnAgent {
 }
 
 pub fn run_with(binary: &Path, dir: &Path) -> OwnAgent {
+    spawn(&mut Command::new(binary), dir)
+}
+
+fn spawn(command: &mut Command, dir: &Path) -> OwnAgent {
     let log = std::fs::File::options()
         .create(true)
         .append(true)
         .open(dir.join("onward.log"));
-    let child = Command::new(binary)
+    let child = command
         .args(["agent", "--exit-with-parent", "--config"])
         .arg(dir.join("onward.toml"))
         .stdin(Stdio::null())
@@ -115,7 +119,7 @@ impl Cluster {
         let joined = join(dir, &self.nodes[0].http, token);
         let outcome: Value = serde_json::from_slice(&joined.stdout).unwrap_or_else(|_| panic!("{joined:?}"));
         let id = outcome["node"].as_u64().expect("an ID");
-        let agent = run(dir);
+        let agent = spawn(Command::new(ONWARD).envs(self.environment.clone()), dir);
         eventually("the agent is ready", || {
             let node = self.listed(id);
             node["agent"]["state"] == "ready" && node["offer"].is_object()

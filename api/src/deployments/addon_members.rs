@@ -1,4 +1,4 @@
-//! The members of replicated add-ons, and the figures that are not in the log.
+//! The members of replicated add-ons, and their sizes and lag, which are not in the log.
 
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -75,7 +75,7 @@ pub(super) fn trouble(group: &Group) -> Option<(&'static str, String)> {
 }
 
 /// Asks the nodes for the sizes of a managed add-on, and the leader for its lag.
-pub(super) async fn add_figures(app: &App, addon: &mut Addon) {
+pub(super) async fn add_usage(app: &App, addon: &mut Addon) {
     let Some(service) = addon.service_app.clone().filter(|_| !addon.external) else {
         return;
     };

@@ -61,7 +61,7 @@ query! {
         /// List only the add-ons of this app.
         app: Option<String>,
         /// Include sizes and replication lag, which takes longer. Requires `app`.
-        figures: Option<bool>,
+        usage: Option<bool>,
         fresh: Fresh,
     }
 }
@@ -86,12 +86,12 @@ async fn list(
     app: App,
     Params(ListAddons {
         app: only,
-        figures,
+        usage,
         fresh,
     }): Params<ListAddons>,
 ) -> Answer {
-    if figures == Some(true) && only.is_none() {
-        return Err(QUERY_INVALID.because("the `figures` parameter requires the `app` parameter"));
+    if usage == Some(true) && only.is_none() {
+        return Err(QUERY_INVALID.because("the `usage` parameter requires the `app` parameter"));
     }
     let found = app.read(fresh, |view| {
         let mut rows = match only {
@@ -105,9 +105,9 @@ async fn list(
         })
     });
     let mut found = found.await?;
-    if figures == Some(true) {
+    if usage == Some(true) {
         let addons = found.value.addons.iter_mut();
-        futures::future::join_all(addons.map(|addon| addon_members::add_figures(&app, addon))).await;
+        futures::future::join_all(addons.map(|addon| addon_members::add_usage(&app, addon))).await;
     }
     found.answer()
 }

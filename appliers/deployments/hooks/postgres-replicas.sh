@@ -58,7 +58,10 @@ see \"After a restore of the cluster\" in the replication guide, and then run \`
 
 # A group is named after the revision at which it was formed.
 check_group_is_known() {
-    if [ "$(cat group 2>/dev/null)" -gt "${ADDON_KNOWN_THROUGH:-}" ] 2>/dev/null; then forgotten_group; fi
+    formed=$(grep -x '[0-9][0-9]*' group 2>/dev/null) || return 0
+    for range in ${ADDON_FORGOTTEN_REVISIONS:-}; do
+        if [ "$formed" -gt "${range%-*}" ] && [ "$formed" -lt "${range#*-}" ]; then forgotten_group; fi
+    done
 }
 
 join_group() {
@@ -81,13 +84,24 @@ create_member_certificate() (
     seed=$(printf 'rest %s' "$ADDON_GROUP_PASSWORD" | sha256sum | cut -c 1-64)
     printf '%s\n' 'asn1 = SEQUENCE:key' '[key]' 'version = INTEGER:0' 'type = SEQUENCE:type' "seed = FORMAT:HEX,OCTWRAP,OCT:$seed" \
         '[type]' 'name = OID:1.3.101.112' >key.conf
-    printf '%s\n' '[req]' 'distinguished_name = name' '[name]' '[ca]' 'basicConstraints = critical,CA:true' \
-        'keyUsage = critical,keyCertSign' 'subjectKeyIdentifier = hash' '[member]' 'authorityKeyIdentifier = keyid' >openssl.conf
+    printf '%s\n' '[req]' 'distinguished_name = name' '[name]' '[policy]' 'commonName = supplied' \
+        '[signing]' 'database = issued' 'new_certs_dir = .' 'serial = serial' 'policy = policy' 'default_md = default' \
+        '[group]' 'basicConstraints = critical,CA:true' 'keyUsage = critical,keyCertSign' 'subjectKeyIdentifier = hash' \
+        '[member]' 'authorityKeyIdentifier = keyid' >openssl.conf
+    touch issued
+    echo 01 >serial
+    # Only `openssl ca` sets a start date, without which a member whose clock is behind would reject the others.
+    sign() {
+        name=$1
+        shift
+        openssl req -config openssl.conf -new -key key.pem -subj "/CN=$name" -out "$name.csr" &&
+            openssl ca -config openssl.conf -name signing -batch -notext -keyfile key.pem -in "$name.csr" -extensions "$name" \
+                -startdate 20000101000000Z -enddate 99991231235959Z "$@"
+    }
     openssl asn1parse -genconf key.conf -noout -out key.der &&
         openssl pkey -inform DER -in key.der -out key.pem &&
-        openssl req -config openssl.conf -x509 -extensions ca -key key.pem -subj /CN=group -days 36500 -out ca.pem &&
-        openssl req -config openssl.conf -new -key key.pem -subj /CN=member |
-        openssl x509 -req -CA ca.pem -CAkey key.pem -set_serial 1 -days 36500 -extfile openssl.conf -extensions member -out member.pem
+        sign group -selfsign -out ca.pem &&
+        sign member -cert ca.pem -out member.pem
 )
 
 patroni_config() {

@@ -40,6 +40,7 @@ pub struct App {
 }
 
 /// A member of a replicated database.
+#[derive(PartialEq, Eq)]
 pub struct Member {
     pub name: String,
     pub host: Option<u64>,
@@ -50,7 +51,8 @@ pub struct ClusterBackup {
     pub recovery_key: String,
     /// For each of [`Site::replicated`].
     pub snapshots: Vec<Snapshot>,
-    pub has_replicas: bool,
+    /// Of the managed database.
+    pub members: Vec<Member>,
 }
 
 pub struct Site<'a> {

@@ -182,10 +182,14 @@ alarms! {
     UnexpectedCopy { app: Name, nodes: Vec<NodeId>, app_exists: bool }
     ("data_copy", "apps", Warning, "app-data.md#data-directory-alarms") {
         let nodes = Vec::from_iter(nodes.iter().map(|node| format!("node {node}"))).join(", ");
-        let meaning = if *app_exists { "it may have writes that the app lacks" } else { "no such app exists" };
+        let (meaning, advice) = if *app_exists {
+            ("it may have writes that the app lacks", ", then use or delete the copy, or run ")
+        } else {
+            ("no such app exists", ", then save what you need and delete the copy, or run ")
+        };
         about(App, app, format!("there is an unexpected copy of the data of app `{app}`: it is on {nodes}, and {meaning}"))
             .command("; see ", format!("app data list {app}"))
-            .command(", then use or delete the copy, or run ", format!("app data acknowledge {app}"))
+            .command(advice, format!("app data acknowledge {app}"))
     }
 
     /// An app wrote a database outside of `$DATA_DIR`.

@@ -125,7 +125,10 @@ impl Role {
             if app != service {
                 return Ok(Role::Retired);
             }
-            variables.extend(known_through(view, service)?.map(|it| ("ADDON_KNOWN_THROUGH", it.to_string())));
+            let forgotten = forgotten_revisions(view, service)?;
+            if !forgotten.is_empty() {
+                variables.push(("ADDON_FORGOTTEN_REVISIONS", forgotten));
+            }
             return Ok(Role::Alone(variables));
         };
         variables.extend(variable("ADDON_STORE_PORT", shared.get(&Port::Store)));
@@ -145,17 +148,22 @@ impl Role {
     }
 }
 
-/// The last revision before a restore of the cluster, unless a user has since changed the add-on or chosen its data. A directory
-/// that joined a group after that revision may lack commits that other members have.
-fn known_through(view: &dyn View, service: &Name) -> Result<Option<Revision>, Fault> {
+/// The revisions that restores of the cluster have skipped, as `AFTER-BEFORE` pairs. A directory that joined a group at one of them
+/// may lack commits that other members have. Empty once a user has chosen the data, or while one asks for a single server.
+fn forgotten_revisions(view: &dyn View, service: &Name) -> Result<String, Fault> {
     let directories = data::directories(view, service)?;
-    let row = addons::served_by(view, service)?.map_or(Ok(None), |id| addons::get(view, &id))?;
-    let Some(row) = row.filter(|_| directories.operation.is_none()) else {
-        return Ok(None);
+    let Some(id) = addons::served_by(view, service)? else {
+        return Ok(String::new());
     };
-    let decided = row.requested.max(directories.replaced);
+    let requested = addons::configuration(view, &id)?.requested;
+    if directories.operation.is_some() || requested.is_some_and(|it| it.replicas == Some(1)) {
+        return Ok(String::new());
+    }
     let skips = recovery::skips(view)?;
-    Ok(skips.range(decided..).map(|(_, shared)| *shared).min())
+    let pairs = skips
+        .range(directories.replaced..)
+        .map(|(continued, shared)| format!("{shared}-{continued}"));
+    Ok(Vec::from_iter(pairs).join(" "))
 }
 
 impl Sources {

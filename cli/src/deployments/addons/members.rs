@@ -23,10 +23,10 @@ pub(super) fn primary(addon: &Addon) -> Option<&AddonMember> {
 
 pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
     target.get(&session.client).await?;
-    let mut listed = session.client.addon_list_with_figures(&target.app).await?;
+    let mut listed = session.client.addon_list_with_usage(&target.app).await?;
     listed.value.addons.retain(|addon| addon.addon == target.kind);
     let members = Vec::from_iter(listed.value.addons.iter().flat_map(|addon| &addon.members));
-    if members.is_empty() {
+    if members.iter().all(|member| member.role == "retired") {
         session.output.message(&format!(
             "{target} is not replicated; see `onward addon set --help` for --replicas"
         ));

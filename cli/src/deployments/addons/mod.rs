@@ -185,7 +185,7 @@ impl Target {
         let found = self.find(client).await?.map(|found| found.value);
         found.ok_or_else(|| {
             Failure::Refused(format!(
-                "app `{app}` has no add-on `{kind}`; create it with `onward addon add {app} {kind}`"
+                "app `{app}` has no add-on `{kind}`; `onward addon list {app}` shows its add-ons"
             ))
         })
     }
@@ -289,7 +289,7 @@ fn hook(action: &str) -> Vec<String> {
 
 async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
     let listed = match &app {
-        Some(app) => match session.client.addon_list_with_figures(app).await {
+        Some(app) => match session.client.addon_list_with_usage(app).await {
             // Earlier releases do not know the parameter.
             Err(error) if has_code(&error, &["query_invalid"]) => {
                 session.client.addon_list(Some(app)).await?

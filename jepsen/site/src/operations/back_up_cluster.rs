@@ -13,12 +13,13 @@ pub async fn insist(site: &Site<'_>) -> anyhow::Result<()> {
         .replicated
         .each_ref()
         .map(|store| store.ledger.borrow().required());
+    let members = site.members(site.managed(), "").await?;
     site.insist(&format!("cluster backup {} --force", file.display()))
         .await?;
     let stores = site.replicated.iter().zip(before);
     site.cluster_backup.replace(Some(ClusterBackup {
         file,
-        has_replicas: site.managed().is_replicated.get(),
+        members,
         recovery_key: site.recovery_key.borrow().clone(),
         snapshots: stores
             .map(|(store, before)| store.ledger.borrow().snapshot(before))

@@ -14,12 +14,14 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
 
 /// Shuts down all nodes, and restores the cluster on one of them.
 pub async fn replace_cluster(site: &Site<'_>, first: &Host<'_>, flag: &str) -> anyhow::Result<()> {
-    let had_replicas = site
+    // The manual asks for a new backup when the members of a database change. Failovers need none.
+    let members = site.members(site.managed(), "").await?;
+    let is_outdated = site
         .cluster_backup
         .borrow()
         .as_ref()
-        .is_some_and(|it| it.has_replicas);
-    if had_replicas || site.managed().is_replicated.get() {
+        .is_some_and(|it| it.members != members);
+    if is_outdated {
         super::back_up_cluster::insist(site).await?;
     }
     for host in site.nodes() {

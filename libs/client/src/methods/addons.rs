@@ -13,8 +13,8 @@ impl Client {
     }
 
     /// Lists the add-ons of an app with their sizes and the lag of their standbys, for which the server queries other nodes.
-    pub async fn addon_list_with_figures(&self, app: &str) -> Answer<Addons> {
-        self.read(ADDON_LIST.call().maybe("app", Some(app)).query("figures", "true"))
+    pub async fn addon_list_with_usage(&self, app: &str) -> Answer<Addons> {
+        self.read(ADDON_LIST.call().maybe("app", Some(app)).query("usage", "true"))
             .await
     }
 

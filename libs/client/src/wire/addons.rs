@@ -65,7 +65,7 @@ pub struct Addon {
     /// The members of a replicated database, beginning with its service app.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<AddonMember>,
-    /// The disk space that a managed server uses. Requires `figures`.
+    /// The disk space that a managed server uses. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
 }
@@ -82,10 +82,10 @@ pub struct AddonMember {
     /// `primary`, `synchronous` (a standby with every commit), `standby`, `detached` (it receives no log), `starting`,
     /// `unknown` (it has stopped reporting) or `retired` (a former member).
     pub role: String,
-    /// How much of the primary's log a standby has yet to replay. Requires `figures`.
+    /// How much of the primary's log a standby has yet to replay. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag_bytes: Option<u64>,
-    /// The disk space that it uses. Requires `figures`.
+    /// The disk space that it uses. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
 }

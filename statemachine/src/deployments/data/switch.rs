@@ -264,8 +264,13 @@ impl Draft<'_> {
         if purpose == Purpose::Use {
             self.reject_backups_after(self.row.last_backup.or(self.row.origin));
         }
-        // The source of a move has no data that its destination lacks.
-        let replaced = previous.filter(|_| purpose != Purpose::Move);
+        let replaced = previous.filter(|previous| match purpose {
+            // The source of a move has no data that its destination lacks.
+            Purpose::Move => false,
+            // A superseded directory may have been chosen again.
+            Purpose::Use => !self.row.is_current(previous.id),
+            Purpose::Restore { .. } | Purpose::Failover { .. } => true,
+        });
         self.record(DirectoryEvent::Committed {
             undo: replaced.map(|previous| Undo::Directory(previous.id)),
             failover: match purpose {

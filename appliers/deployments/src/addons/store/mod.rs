@@ -3,9 +3,9 @@
 //! The leader serves them. Decisions go into the log, whereas renewals and WAL positions stay in its memory, so a database that
 //! works writes nothing. A new leader gives every key its full time to live.
 
-mod figures;
 mod http;
 mod patroni;
+mod usage;
 
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{CallError, Freshness, Live, Members, NodeContext, Proposal};
@@ -19,7 +19,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-pub(crate) use figures::Sizes;
+pub(crate) use usage::Sizes;
 
 const ACTOR: &str = "applier:databases@{node}";
 const DEADLINE_MS: u64 = 3_000;
@@ -62,7 +62,7 @@ impl Store {
             sizes: Live::default(),
         });
         http::serve(&store);
-        figures::serve(&store);
+        usage::serve(&store);
         store
     }
 

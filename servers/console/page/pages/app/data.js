@@ -50,7 +50,7 @@ function verified({ verification }) {
 
 /** @type {Tab} */
 export async function dataTab({ app, may }) {
-  const { addons } = await get("/v1/addons", { app: app.name, figures: true });
+  const { addons } = await get("/v1/addons", { app: app.name, usage: true });
   // A managed add-on runs as an app of its own, which has the backups.
   const holders = [{ name: app.name, title: "app data", owner: app.name }];
   for (const { service_app: name, addon } of addons) if (name) holders.push({ name, title: addon, owner: app.name });
