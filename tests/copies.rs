@@ -77,7 +77,14 @@ fn copies_are_replaced_without_a_failed_request_and_outlive_a_node() {
             .count()
     };
     assert_eq!((new(&cluster), copies(&cluster).len()), (1, 3));
+    let shows_pause = || {
+        let status = cluster.cli(&["status"]);
+        String::from_utf8_lossy(&[status.stdout, status.stderr].concat())
+            .contains("paused canary deploys: web")
+    };
+    assert!(shows_pause());
     cluster.ok(&["deploy", "web", "--resume"]);
+    assert!(!shows_pause());
     assert_eq!(new(&cluster), 3);
     cluster.ok(&["rollback", "web"]);
     cluster.ok(&["app", "scale", "web", "2"]);

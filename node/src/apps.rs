@@ -51,7 +51,7 @@ pub trait Apps: Send + Sync + 'static {
     /// The sizes of an app's data directories on any node, by their IDs. Empty if the node does not respond.
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
     /// Why published ports of an app do not listen on this node.
-    fn port_errors(&self, app: &Name) -> Vec<String>;
+    fn port_errors(&self, app: &Name) -> BTreeMap<u16, String>;
     /// Where the ingress listens, and the domain below which every app has a name.
     fn ingress(&self) -> (Option<SocketAddr>, Option<String>);
     /// Where the ingress listens for TLS.
@@ -61,7 +61,7 @@ pub trait Apps: Send + Sync + 'static {
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>>;
 }
 
-/// The figures of managed databases that only the leader knows.
+/// The metrics of managed databases that only the leader knows.
 pub trait Databases: Send + Sync + 'static {
     /// The bytes of WAL that each standby of this service app has yet to replay. Empty if the leader does not respond.
     fn lag(&self, service: Name) -> BoxFuture<'_, BTreeMap<Name, u64>>;

@@ -50,10 +50,11 @@ fn warnings(cluster: &Cluster) {
         &["running the release command", "migrating"],
     );
     assert!(told(cluster, "app set mail --uses dbb --no-deploy").contains("`dbb`, which does not exist"));
-    told(cluster, "app set mail --publish 80");
-    eventually("the app shows why its port is closed", || {
-        told(cluster, "app get mail").contains("cannot be published on port 80")
+    eventually("publishing a forbidden port fails", || {
+        let output = cluster.cli(&["app", "set", "mail", "--publish", "80"]);
+        !output.status.success() && String::from_utf8_lossy(&output.stderr).contains("--publish 80-")
     });
+    assert!(told(cluster, "app get mail").contains("cannot be published on port 80"));
     clone.write("Procfile", "worker: exec sleep 600\n");
     clone.commit("worker");
     clone.reports("push onward main", true, &["no longer has a `web` process"]);

@@ -91,10 +91,19 @@ fn a_proxy_leads_to_an_app_and_a_port_that_is_taken_is_an_alarm() {
     eventually("the proxy leads to it", || is_reached(near));
 
     let other = TcpListener::bind(published).expect("a free port");
-    told(
-        &cluster,
-        &format!("app set db --publish {} --publish-at 127.0.0.1", published.port()),
-    );
+    let port = published.port().to_string();
+    let publish = [
+        "app",
+        "set",
+        "db",
+        "--publish",
+        &port,
+        "--publish-at",
+        "127.0.0.1",
+    ];
+    eventually("publishing a port that is in use fails", || {
+        !cluster.cli(&publish).status.success()
+    });
     eventually("the alarm names the address", || {
         alarms(&cluster).contains(&published.to_string())
     });

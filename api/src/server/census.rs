@@ -24,6 +24,8 @@ pub(crate) struct Census {
 #[derive(Default)]
 pub(crate) struct AppEntry {
     pub exists: bool,
+    /// Whether a canary deploy waits to be resumed or canceled.
+    pub is_paused: bool,
     /// `None` unless it has data that should be backed up.
     pub backups: Option<BackupTimes>,
     pub condition: Option<Condition>,

@@ -100,6 +100,8 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     }
     let Some(row) = row else { return Ok(entry) };
     entry.exists = true;
+    entry.is_paused =
+        row.spec.paused && instances::serving(view, app)?.is_some_and(|serving| serving.rollout.is_some());
     let is_wanted = row.spec.backup.scheduled || row.spec.backup.every_s.is_some();
     entry.backups = (data.is_some() && is_wanted && !row.deleting).then_some(times);
     entry.condition = instances::condition(view, app, row)?;

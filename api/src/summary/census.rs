@@ -50,6 +50,11 @@ impl<'a> Count<'a> {
         entries.filter_map(|(app, entry)| Some((app, entry.backups?)))
     }
 
+    pub(super) fn paused(&self) -> impl Iterator<Item = &'a Name> + use<'a> {
+        let entries = self.census.apps.iter();
+        entries.filter(|(_, entry)| entry.is_paused).map(|(app, _)| app)
+    }
+
     pub(crate) fn conditions(&self) -> Vec<(&'a Name, &'a Condition)> {
         let entries = self.census.apps.iter();
         entries

@@ -19,6 +19,7 @@ use crate::server::request::{Fresh, Params};
 use crate::wire::summary::{Alarm, OfNode, Step, Summary, TOPICS};
 pub(crate) use census::{Count, count};
 use onward_node::alarms::{self, Description};
+use onward_statemachine::deployments::apps::Name;
 pub(crate) use servers::{Reports, own_alarms};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -86,26 +87,32 @@ pub(crate) async fn of_state(
                 .alarms
                 .extend(endings::alarm(view, count.now)?.map(|alarm| alarm.describe()));
         }
-        let visible = count
-            .backups()
-            .filter(|(app, times)| times.stored.is_none() && view.may_read(Kind::App, app.0.as_bytes()));
-        let note = backup_note(&Vec::from_iter(visible.map(|(app, _)| app.0.as_str())));
-        count.summary.notes.extend(note);
+        let is_visible = |app: &&Name| view.may_read(Kind::App, app.0.as_bytes());
+        let unprotected = count.backups().filter(|(_, times)| times.stored.is_none());
+        if let Some((first, all)) = list_apps(unprotected.map(|(app, _)| app).filter(is_visible)) {
+            count.summary.notes.push(format!(
+                "data without a backup: {all}; run `onward app backup {first}`, or set `backup.every_s`"
+            ));
+        }
+        if let Some((first, all)) = list_apps(count.paused().filter(is_visible)) {
+            count.summary.notes.push(format!(
+                "paused canary deploys: {all}; run `onward deploy {first} --resume` or `--cancel`"
+            ));
+        }
         Ok((count.summary, count.alarms))
     });
     counted.await
 }
 
-fn backup_note(apps: &[&str]) -> Option<String> {
+/// The first app, and a list of limited length.
+fn list_apps<'a>(apps: impl Iterator<Item = &'a Name>) -> Option<(&'a str, String)> {
     const NAMED_MAX: usize = 10;
-    let first = apps.first()?;
+    let apps = Vec::from_iter(apps.map(|app| app.0.as_str()));
     let mut names = apps[..apps.len().min(NAMED_MAX)].join(", ");
     if apps.len() > NAMED_MAX {
         names += &format!(" and {} more", apps.len() - NAMED_MAX);
     }
-    Some(format!(
-        "data without a backup: {names}; run `onward app backup {first}`, or set `backup.every_s`"
-    ))
+    Some((apps.first()?, names))
 }
 
 async fn summary(app: App, Params(Read { fresh }): Params<Read>) -> Answer {

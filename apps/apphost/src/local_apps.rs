@@ -68,10 +68,10 @@ impl Apps for LocalApps {
         Box::pin(self.data_usage.of(node, app))
     }
 
-    fn port_errors(&self, app: &Name) -> Vec<String> {
+    fn port_errors(&self, app: &Name) -> BTreeMap<u16, String> {
         let all = self.port_errors.get();
         let own = all.iter().filter(|((owner, _), _)| owner == app);
-        own.map(|(_, error)| error.clone()).collect()
+        own.map(|((_, port), error)| (*port, error.clone())).collect()
     }
 
     fn ingress(&self) -> (Option<SocketAddr>, Option<String>) {

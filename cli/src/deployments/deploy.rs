@@ -7,7 +7,7 @@ use super::tables::{named, short};
 use super::upload;
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
-use onward_api_client::client::Consistency;
+use onward_api_client::client::{Consistency, Paging};
 use onward_api_client::wire::Time;
 use onward_api_client::wire::latest::apps::{App, Set};
 use onward_api_client::wire::rollouts::{AppCancel, AppDeploy, Kind, NewRelease, Queued, Rollout};
@@ -148,10 +148,27 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
     } else {
         session.client.app_deploy(app, reference.as_deref()).await?
     };
-    if !is_named && let Ok(found) = session.client.app_get(app).await {
+    if !is_named
+        && let Ok(found) = session.client.app_get(app).await
+        && runs_older_code(session, &found.value).await
+    {
         tell_left_out(session, &found.value);
     }
     follow(session, app, queued, &arguments.wait).await
+}
+
+/// Whether the app's live code was first released before the code that was last rolled back.
+async fn runs_older_code(session: &Session<'_>, app: &App) -> bool {
+    let Some(rolled_back) = app.rolled_back.last() else {
+        return false;
+    };
+    let Ok(newest_first) = session.client.release_list(&app.name, Paging::default()).await else {
+        return true;
+    };
+    let releases = newest_first.value.items;
+    let live = releases.iter().find(|it| Some(it.release) == app.serving.release);
+    let mut earlier = releases.iter().skip_while(|it| it.commit != *rolled_back);
+    live.is_some_and(|live| earlier.any(|it| it.commit == live.commit))
 }
 
 /// Says what a deploy that names no ref does not take.

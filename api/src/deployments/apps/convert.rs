@@ -87,6 +87,7 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             needs_deploy: false,
             rolled_back: Vec::new(),
             notes: Vec::new(),
+            port_errors: Vec::new(),
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, query};
 use crate::server::request::{Conditional, Fresh, Json, OptionalParams, Params, Path};
-use crate::wire::latest::apps::{App as WireApp, Spec};
+use crate::wire::latest::apps::{App as WireApp, PortError, Spec};
 use crate::wire::rollouts::Configured;
 use onward_statemachine::deployments::apps::{self, Effect, Name};
 use onward_statemachine::deployments::instances;
@@ -123,10 +123,10 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<ReadApp>) 
         .await?;
     // The app's team may lack the permission to read alarms.
     if let Some((found, node)) = found.value.as_mut().zip(node) {
-        let errors = node.port_errors(&name).into_iter();
-        found
-            .notes
-            .extend(errors.map(|error| format!("warning: {error}")));
+        for (port, error) in node.port_errors(&name) {
+            found.notes.push(format!("warning: {error}"));
+            found.port_errors.push(PortError { port, error });
+        }
     }
     found.or_else(|| missing(&name))?.answer()
 }

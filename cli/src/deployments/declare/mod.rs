@@ -14,7 +14,7 @@ use crate::shell::{Failure, Result, Session, printable, unique};
 use edit::changed;
 use onward_api_client::client::Error;
 use onward_api_client::wire::Stamped;
-use onward_api_client::wire::latest::apps::{App, Spec};
+use onward_api_client::wire::latest::apps::{App, PortError, Spec};
 use onward_api_client::wire::rollouts::Queued;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -86,6 +86,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         .expect
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));
     let mut named = named_fields(&arguments);
+    let named_ports = Vec::from_iter(arguments.publish.iter().map(|(port, _)| port.listen));
     let mut spec = changed(base, *arguments)?;
     env_files::apply(session, &app, &mut spec, imported).await;
     if let Some((named, before)) = named.as_mut().zip(before.as_ref()) {
@@ -113,6 +114,12 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if spec.previews.is_some() && (present.is_none() || changes.iter().any(concerns_previews)) {
         warn_of_inheritance(session, &app).await;
     }
+    let earlier_ports = present.as_ref().map_or(&[][..], |present| &present.spec.ports);
+    let requested_ports = spec
+        .ports
+        .iter()
+        .filter(|port| named_ports.contains(&port.listen) || !earlier_ports.contains(port));
+    let published = check_ports(session, &app, requested_ports.map(|port| port.listen).collect()).await;
     let notes = present.as_ref().map_or(&[][..], |present| &present.notes);
     warn_of_consequences(session, &app, &spec, &changes, notes).await;
     if let Some(present) = &present {
@@ -150,7 +157,11 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
             revision: done.revision,
             age_ms: None,
         };
-        return follow(session, &app, queued, &wait).await;
+        return follow(session, &app, queued, &wait).await.and(published);
+    }
+    if published.is_err() {
+        session.output.message(&declared);
+        return published;
     }
     // This includes earlier changes that are still not live.
     if has_served && !no_deploy && session.client.app_get(&app).await?.value.needs_deploy {
@@ -215,6 +226,23 @@ fn reset_by_push<'a>(repository_fields: &'a [String], changes: &[String]) -> Vec
 /// How long a server usually takes to open an app's ports.
 const PORTS_DELAY: std::time::Duration = std::time::Duration::from_millis(300);
 
+/// Fails if the server cannot open one of these published ports.
+async fn check_ports(session: &Session<'_>, app: &str, ports: Vec<u16>) -> Result {
+    if ports.is_empty() {
+        return Ok(());
+    }
+    tokio::time::sleep(PORTS_DELAY).await;
+    let errors = session.client.app_get(app).await?.value.port_errors;
+    match errors.iter().find(|it| ports.contains(&it.port)) {
+        None => Ok(()),
+        Some(PortError { port, error }) => Err(Failure::Refused(format!(
+            "{}; the port stays configured and opens once this is fixed, or remove it with `onward app set \
+             {app} --publish {port}-`",
+            printable(error)
+        ))),
+    }
+}
+
 /// Prints the warnings that `changes` have caused. `earlier` has the app's notes before them.
 async fn warn_of_consequences(
     session: &mut Session<'_>,
@@ -238,9 +266,7 @@ async fn warn_of_consequences(
             }
         }
     }
-    if has_changed("ports") {
-        tokio::time::sleep(PORTS_DELAY).await;
-    } else if !has_changed("previews") {
+    if !has_changed("previews") {
         return;
     }
     let Ok(found) = session.client.app_get(app).await else {
@@ -328,6 +354,8 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<String> {
         match (old, new) {
             _ if old == new => {}
             _ if !within.is_empty() => found.extend(within.iter().map(|change| format!("{name}.{change}"))),
+            (Value::Null, Value::Number(_)) => found.push(format!("{name} changed")),
+            (Value::Number(_), Value::Null) => found.push(format!("{name} reset to the default")),
             (Value::Null, _) => found.push(format!("{name} added")),
             (_, Value::Null) => found.push(format!("{name} removed")),
             _ => found.push(format!("{name} changed")),

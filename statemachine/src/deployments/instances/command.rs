@@ -389,7 +389,7 @@ pub enum Refusal {
     #[error("cannot remove the rollouts of app `{app}`: the app has not been deleted or still has instances")]
     Kept { app: Name },
     /// There is nothing to cancel.
-    #[error("nothing to cancel: app `{app}` has no rollout in progress")]
+    #[error("nothing to cancel: app `{app}` has no deploy, rollback or restart in progress")]
     NothingUnderWay { app: Name },
     /// It is too late to cancel.
     #[error(

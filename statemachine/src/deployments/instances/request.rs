@@ -15,6 +15,9 @@ use crate::deployments::releases::{self, Release};
 use crate::log::system;
 use std::ops::ControlFlow;
 
+/// From this level on, a rollout that only replaces missing replicas cannot be canceled.
+const REPAIRS_FEATURE_LEVEL: u32 = 12;
+
 pub(super) fn deploy(
     view: &dyn View,
     name: &Name,
@@ -243,6 +246,10 @@ pub(super) fn cancel(view: &dyn View, ctx: &Context, name: &Name) -> Decision<Ev
     }
     if row.kind.runs_again() && serving.active.is_empty() {
         return refuse(Refusal::Restarts { app, rollout });
+    }
+    // The scheduler would request such a rollout again. One follows each canceled canary.
+    if !row.kind.replaces_all() && system::gate(view)?.feature_level >= REPAIRS_FEATURE_LEVEL {
+        return refuse(Refusal::NothingUnderWay { app });
     }
     let mut events: Vec<Event> = switch::take_back(name, &serving).collect();
     events.extend(end_unfinished(

@@ -18,6 +18,15 @@ pub use spec::*;
 use std::collections::BTreeMap;
 use utoipa::ToSchema;
 
+/// A port of an app that a server cannot open.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+pub struct PortError {
+    /// The port number on the server.
+    pub port: u16,
+    /// The cause.
+    pub error: String,
+}
+
 /// An app.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct App {
@@ -69,6 +78,9 @@ pub struct App {
     /// Notes about the current release, such as a directory in its image that is not persistent.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// The app's ports that the responding server cannot open. Absent in lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub port_errors: Vec<PortError>,
     /// The parent app, if this app is an environment or a preview.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub parent: Option<String>,
