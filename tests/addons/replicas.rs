@@ -429,6 +429,7 @@ fn restore_an_older_cluster(is_service_behind: bool) {
     let cluster = start(3, 0, &[]);
     told(&cluster, "addon add shop postgres");
     sql(&cluster, "shop", CREATE);
+    told(&cluster, "addon set shop postgres --replicas 1");
     let backup = cluster.dir.path().join("old.backup").display().to_string();
     cluster.ok(&["cluster", "backup", &backup]);
     told(&cluster, "addon set shop postgres --replicas 3");
@@ -465,11 +466,15 @@ fn restore_an_older_cluster(is_service_behind: bool) {
     let _server = cluster.revive(node.id);
     eventually("the database waits for a decision", || {
         let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
-        log.contains("after the cluster's backup")
+        log.contains("may lack commits")
     });
     if is_service_behind {
-        // No other request stands for the decision.
-        cluster.refusal(&["addon", "set", "shop", "postgres", "--memory", "512"]);
+        // No request stands for the decision.
+        let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "1"]);
+        assert!(refusal.contains("may lack commits"), "{refusal}");
+    }
+    told(&cluster, &format!("app stop {} --yes", service.name));
+    if is_service_behind {
         std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");
         let mut copy = Command::new("cp");
         said(&run(
@@ -477,6 +482,8 @@ fn restore_an_older_cluster(is_service_behind: bool) {
             "",
         ));
     }
+    std::fs::write(directory(&service).join("accept.signal"), "").expect("writable");
+    told(&cluster, &format!("app start {}", service.name));
     told(&cluster, "addon set shop postgres --replicas 1");
     assert_eq!(count(&cluster), "100");
     told(&cluster, &format!("app restart {}", service.name));

@@ -104,6 +104,7 @@ lock_restore() {
 
 # A server that has had data never starts again with an empty database.
 require_data() {
+    [ ! -d "$state" ] || [ -x "$state" ] || fail "user $(id -un) cannot access $state; give it the owner of $DATA_DIR with chown -R"
     [ -d "$state/data" ] || [ ! -e "$DATA_DIR/initialized" ] ||
         fail "$state/data is missing; put it back, or restore a backup with \`onward addon restore\`"
 }

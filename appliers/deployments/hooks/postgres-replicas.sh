@@ -48,25 +48,27 @@ leave_group() {
     [ -e group ] || return 0
     echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';" |
         standalone -c restore_command=false -c recovery_target_timeline=latest || fail "$(tail -n 5 restore.log)"
-    rm group restore.log
+    rm -f group restore.log accept.signal
 }
 
-forgotten_group() {
-    fail "the database got its present members after the cluster's backup, and any of them may have the latest commits; \
-see \"After a restore of the cluster\" in the replication guide, and then run \`onward addon set APP postgres --replicas 1\`"
+unverified_group() {
+    fail "after the restore of the cluster, this directory may lack commits that a former member of the replicated database has; \
+keep the members' directories, and follow \"After a restore of the cluster\" in the replication guide"
 }
 
-# A group is named after the revision at which it was formed.
-check_group_is_known() {
+# A group is named after the revision at which it was formed. Only someone who has compared the members can accept its data.
+check_group_is_verified() {
+    # A file that was left behind must not decide a later recovery.
+    [ -z "$(find accept.signal -mtime -1 2>/dev/null)" ] || return 0
     formed=$(grep -x '[0-9][0-9]*' group 2>/dev/null) || return 0
-    for range in ${ADDON_FORGOTTEN_REVISIONS:-}; do
-        if [ "$formed" -gt "${range%-*}" ] && [ "$formed" -lt "${range#*-}" ]; then forgotten_group; fi
+    for range in ${ADDON_UNVERIFIED_GROUPS:-}; do
+        if [ "$formed" -gt "${range%-*}" ] && [ "$formed" -lt "${range#*-}" ]; then unverified_group; fi
     done
 }
 
 join_group() {
     if [ -d data ]; then
-        [ -n "${ADDON_SEEDS:-}" ] || forgotten_group
+        [ -n "${ADDON_SEEDS:-}" ] || unverified_group
         # From here on, a single server would set the password again too.
         record_group none
     fi

@@ -250,6 +250,9 @@ impl Operation<'_> {
             (Action::ReportFailure(reason), _) => vec![self.report(Report::Failed {
                 reason: format!("its service app did not start: {reason}"),
             })],
+            (Action::ReportServerDown(reason), _) => {
+                return Err(format!("the server does not start: {reason}"));
+            }
             (Action::Ensure(instance), Some(service)) => self.ensure(service, *instance).await?,
             (Action::ReleaseService, Some(service)) => vec![give_up(&service.app)],
             (Action::Drop, Some(service)) => {

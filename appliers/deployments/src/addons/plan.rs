@@ -72,6 +72,8 @@ struct ServiceApp {
     is_deployed: bool,
     /// Why that rollout failed.
     failure: Option<String>,
+    /// Why it is down, if its restart has failed repeatedly, and again since that request.
+    restart_failure: Option<String>,
 }
 
 impl Snapshot {
@@ -184,7 +186,7 @@ impl Entry {
         if let Some(service) = &entry.row.service {
             entry.has_password =
                 secrets::get(view, &service.secret())?.is_some_and(|secret| !secret.sealed.is_empty());
-            entry.service_app = ServiceApp::read(view, &service.app, entry.row.requested)?;
+            entry.service_app = ServiceApp::read(view, &service.app, &entry.row)?;
             entry.data = data::get(view, &service.app)?;
             let directories = data::directories(view, &service.app)?;
             let due = directories.load().filter(|it| it.step != data::LoadStep::Saving);
@@ -209,7 +211,8 @@ impl Entry {
 }
 
 impl ServiceApp {
-    fn read(view: &dyn View, name: &Name, requested: Revision) -> Result<Option<Self>, Fault> {
+    fn read(view: &dyn View, name: &Name, addon: &Addon) -> Result<Option<Self>, Fault> {
+        let requested = addon.requested;
         let Some(row) = apps::get(view, name)? else {
             return Ok(None);
         };
@@ -219,7 +222,17 @@ impl ServiceApp {
             rollout.created > requested || !rollout.step.is_end() || rollout.modified > requested
         });
         let has_served = serving.release.is_some();
+        let is_failing =
+            |it: &instances::Rollout| it.kind.runs_again() && !it.step.is_end() && it.failures > 1;
+        let last_failure = if serving.active.is_empty() && recent.as_ref().is_some_and(is_failing) {
+            instances::failures(view, name, None, 1)?.items.pop()
+        } else {
+            None
+        };
         Ok(Some(ServiceApp {
+            restart_failure: last_failure
+                .filter(|(_, failure)| failure.at > addon.requested_at)
+                .map(|(_, failure)| failure.reason),
             is_deleting: row.deleting,
             active: if serving.rollout.is_none() {
                 serving.active.pop()
@@ -252,6 +265,7 @@ pub(super) enum Action {
     ResetPassword,
     DeployService,
     ReportFailure(String),
+    ReportServerDown(String),
     /// Run `ensure`, with the instance that became active at this revision. An external server needs none at first.
     Ensure(Option<Revision>),
     /// Let the service app of an external server start on another node. It has no data of its own.
@@ -415,6 +429,14 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
             .failure
             .is_none()
             .then(|| Action::ReportFailure(reason.clone()));
+    }
+    // Only a running server can apply a request. A working group repairs its members.
+    if let Some(reason) = &app.restart_failure
+        && row.state == State::Creating
+        && row.failure.is_none()
+        && entry.group.as_ref().is_none_or(|group| group.is_orphaned())
+    {
+        return Some(Action::ReportServerDown(reason.clone()));
     }
     let is_stranded =
         service.is_external() && entry.load.is_none() && entry.data.as_ref()?.waiting_since.is_some();

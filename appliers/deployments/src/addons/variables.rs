@@ -7,7 +7,7 @@ use onward_runner_drivers::process::STOPS_CHILDREN;
 use onward_statemachine::deployments::addons::replication::{self, Port};
 use onward_statemachine::deployments::addons::{self, Id, Refusal, Service, State};
 use onward_statemachine::deployments::apps::{Name, Spec};
-use onward_statemachine::deployments::{data, instances};
+use onward_statemachine::deployments::instances;
 use onward_statemachine::{Fault, Revision, View, recovery};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -125,9 +125,9 @@ impl Role {
             if app != service {
                 return Ok(Role::Retired);
             }
-            let forgotten = forgotten_revisions(view, service)?;
-            if !forgotten.is_empty() {
-                variables.push(("ADDON_FORGOTTEN_REVISIONS", forgotten));
+            let unverified = unverified_groups(view, service)?;
+            if !unverified.is_empty() {
+                variables.push(("ADDON_UNVERIFIED_GROUPS", unverified));
             }
             return Ok(Role::Alone(variables));
         };
@@ -148,22 +148,17 @@ impl Role {
     }
 }
 
-/// The revisions that restores of the cluster have skipped, as `AFTER-BEFORE` pairs. A directory that joined a group at one of them
-/// may lack commits that other members have. Empty once a user has chosen the data, or while one asks for a single server.
-fn forgotten_revisions(view: &dyn View, service: &Name) -> Result<String, Fault> {
-    let directories = data::directories(view, service)?;
-    let Some(id) = addons::served_by(view, service)? else {
-        return Ok(String::new());
-    };
-    let requested = addons::configuration(view, &id)?.requested;
-    if directories.operation.is_some() || requested.is_some_and(|it| it.replicas == Some(1)) {
-        return Ok(String::new());
+/// The groups after which the service app's directory may lack commits that other members have, as `AFTER-BEFORE` ranges of the
+/// revision at which they were formed: those that a restore of the cluster has forgotten, and those that did not continue after one.
+fn unverified_groups(view: &dyn View, service: &Name) -> Result<String, Fault> {
+    let skips = recovery::skips(view)?.into_iter();
+    let mut ranges = Vec::from_iter(skips.map(|(continued, shared)| format!("{shared}-{continued}")));
+    if let Some(id) = addons::served_by(view, service)? {
+        let retired = replication::get(view, &id)?.unwrap_or_default().retired;
+        let unverified = retired.iter().filter(|member| !member.is_redundant);
+        ranges.extend(unverified.map(|member| format!("0-{}", member.after)));
     }
-    let skips = recovery::skips(view)?;
-    let pairs = skips
-        .range(directories.replaced..)
-        .map(|(continued, shared)| format!("{shared}-{continued}"));
-    Ok(Vec::from_iter(pairs).join(" "))
+    Ok(ranges.join(" "))
 }
 
 impl Sources {

@@ -191,7 +191,7 @@ impl Link for ReplicaLink {
             Some(secrets) => secrets.read(names, reader),
             None => Box::pin(async {
                 Err(CallError::permanent(
-                    "this server has no sealing key to decrypt secrets",
+                    "this server has no sealing key to decrypt secrets; run `onward secure`",
                 ))
             }),
         }
