@@ -424,8 +424,8 @@ fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     eventually("all data is deleted", || directories().is_empty());
 }
 
-/// Cuts the power just after a switchover, and restores the cluster from before the replicas on the service app's node.
-fn restore_an_older_cluster(is_service_behind: bool) {
+/// Cuts the power just after a switchover, and restores the cluster on the service app's node alone.
+fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
     let cluster = start(3, 0, &[]);
     told(&cluster, "addon add shop postgres");
     sql(&cluster, "shop", CREATE);
@@ -434,6 +434,9 @@ fn restore_an_older_cluster(is_service_behind: bool) {
     cluster.ok(&["cluster", "backup", &backup]);
     told(&cluster, "addon set shop postgres --replicas 3");
     let service = whole(&cluster).remove(0);
+    if has_group {
+        cluster.ok(&["cluster", "backup", &backup, "--force"]);
+    }
     told(&cluster, "addon switchover shop postgres");
     let mut members = whole(&cluster);
     let url = url(&cluster, &members[0], "DATABASE_URL");
@@ -464,15 +467,14 @@ fn restore_an_older_cluster(is_service_behind: bool) {
         &key,
     ));
     let _server = cluster.revive(node.id);
-    eventually("the database waits for a decision", || {
+    eventually_within(PATIENCE, "the database waits for a decision", || {
         let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
-        log.contains("may lack commits")
+        log.contains("may lack commits") || (has_group && !with_role(&cluster, "detached").is_empty())
     });
-    if is_service_behind {
-        // No request stands for the decision.
-        let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "1"]);
-        assert!(refusal.contains("may lack commits"), "{refusal}");
-    }
+    // No request stands for the decision.
+    let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "1"]);
+    assert!(refusal.contains("After a restore of the cluster"), "{refusal}");
+    assert_eq!(with_role(&cluster, "retired"), []);
     told(&cluster, &format!("app stop {} --yes", service.name));
     if is_service_behind {
         std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");
@@ -493,13 +495,13 @@ fn restore_an_older_cluster(is_service_behind: bool) {
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn a_former_standby_keeps_the_commits_of_a_new_primary() {
-    restore_an_older_cluster(false);
+    restore_an_older_cluster(false, true);
 }
 
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn a_restored_cluster_continues_with_the_former_primary() {
-    restore_an_older_cluster(true);
+    restore_an_older_cluster(true, false);
 }
 
 #[test]

@@ -56,10 +56,17 @@ unverified_group() {
 keep the members' directories, and follow \"After a restore of the cluster\" in the replication guide"
 }
 
-# A group is named after the revision at which it was formed. Only someone who has compared the members can accept its data.
+# Only someone who has compared the members can accept the data. A file that was left behind must not decide a later recovery.
+is_accepted() { [ -n "$(find "$state/accept.signal" -mtime -1 2>/dev/null)" ]; }
+
+check_accepted() {
+    is_accepted || fail "the members have not elected a primary since the restore of the cluster; join the nodes of the other \
+members, or if they are lost, follow \"After a restore of the cluster\" in the replication guide"
+}
+
+# A group is named after the revision at which it was formed.
 check_group_is_verified() {
-    # A file that was left behind must not decide a later recovery.
-    [ -z "$(find accept.signal -mtime -1 2>/dev/null)" ] || return 0
+    if is_accepted; then return 0; fi
     formed=$(grep -x '[0-9][0-9]*' group 2>/dev/null) || return 0
     for range in ${ADDON_UNVERIFIED_GROUPS:-}; do
         if [ "$formed" -gt "${range%-*}" ] && [ "$formed" -lt "${range#*-}" ]; then unverified_group; fi

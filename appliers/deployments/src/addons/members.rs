@@ -113,6 +113,11 @@ impl Operation<'_> {
             } else if wants_group(&self.configuration) {
                 break;
             } else if group.is_in_sync(&service.app) || group.is_orphaned() {
+                if !group.is_in_sync(&service.app) {
+                    // The members can still elect a primary, unless a user has given up on that.
+                    self.run_in_instance(service, &["./hook", "check-accepted"], None)
+                        .await?;
+                }
                 // The former primary may have archived commits that it never acknowledged.
                 let restart = self.restart(service, "the database continues with one server");
                 return Ok(Some(vec![dissolve, close_chain, restart]));
