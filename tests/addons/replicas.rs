@@ -466,7 +466,7 @@ fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
         restore.args(["restore", &backup, "--config"]).arg(config),
         &key,
     ));
-    let _server = cluster.revive(node.id);
+    let _server = cluster.revive_with(node.id, &[("PATH", &path())]);
     eventually_within(PATIENCE, "the database waits for a decision", || {
         let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
         log.contains("may lack commits") || (has_group && !with_role(&cluster, "detached").is_empty())
