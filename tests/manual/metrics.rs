@@ -165,7 +165,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     let backups = format!("backup.directory={}", dir.display());
     cluster.ok(&["settings", "set", &backups, "backup.interval_s=3600"]);
     cluster.ok(&words(
-        "settings set dhcp.pools=10.9.0.5-10.9.0.9 files.quota_mib=9 apps.run_on_servers=true",
+        "settings set dhcp.pools=10.9.0.5-10.9.0.9 files.quota_mib=99 apps.run_on_servers=true",
     ));
     cluster.ok(&words("object storage set main --quota-mib 9"));
     cluster.ok(&words("node pool set burst --provider none --max 1 --wait 0"));
@@ -178,6 +178,8 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     cluster.ok(&["deploy", "web", "--from", path(source.path())]);
     cluster.ok(&words("job enqueue web noop"));
     cluster.ok(&words("addon add shop postgres"));
+    cluster.ok(&words("addon backup shop postgres"));
+    cluster.ok(&words("addon verify shop postgres"));
     cluster
 }
 
