@@ -61,4 +61,5 @@ pub use state::damage::damage_rows;
 
 /// A log filter that keeps what this crate logs, without the everyday messages of openraft, such as an error for each
 /// request that arrives while a node stops.
-pub const LOG_DIRECTIVE: &str = "openraft=error,openraft::raft::raft_inner=off";
+pub const LOG_DIRECTIVE: &str =
+    "openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
