@@ -372,7 +372,7 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
     }
     // First of all: with its keys a node has another URL.
     if !flags.no_keys {
-        secure::give_keys(configs.iter().map(|config| &*config.data_dir), flags.secure)?;
+        secure::give_keys(dir, configs.iter().map(|config| &*config.data_dir), flags.secure)?;
     }
     for config in &mut configs {
         config.apps.hooks_dir = Some(dir.join("hooks"));

@@ -28,6 +28,7 @@ pub struct Access {
 
 /// Gives all nodes the keys of one new cluster. Without access control, the keys only encrypt secrets.
 pub fn give_keys<'a>(
+    dir: &Path,
     data_dirs: impl IntoIterator<Item = &'a Path>,
     requires_access: bool,
 ) -> anyhow::Result<()> {
@@ -36,7 +37,10 @@ pub fn give_keys<'a>(
         let (keys, sealing_key) = match made.take() {
             None => {
                 let keys = Keys::create(data_dir)?;
-                let (sealing_key, _) = keys.vault().first_key();
+                let (sealing_key, recovery_key) = keys.vault().first_key();
+                if requires_access {
+                    save_recovery_key(dir, &recovery_key)?;
+                }
                 (keys, sealing_key)
             }
             Some((keys, sealing_key)) => {
@@ -86,12 +90,18 @@ pub async fn enable_secrets(dir: &Path, nodes: &[Node]) -> anyhow::Result<()> {
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     };
+    save_recovery_key(dir, &rotated.recovery_key)
+}
+
+fn save_recovery_key(dir: &Path, key: &str) -> anyhow::Result<()> {
+    let path = dir.join(RECOVERY_KEY);
     let file = File::options()
         .write(true)
-        .create_new(true)
+        .create(true)
+        .truncate(true)
         .mode(0o600)
         .open(&path);
-    file.and_then(|mut file| writeln!(file, "{}", rotated.recovery_key))
+    file.and_then(|mut file| writeln!(file, "{key}"))
         .with_context(|| format!("cannot write {}", path.display()))
 }
 

@@ -476,6 +476,19 @@ fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
     assert!(refusal.contains("After a restore of the cluster"), "{refusal}");
     assert_eq!(with_role(&cluster, "retired"), []);
     told(&cluster, &format!("app stop {} --yes", service.name));
+    if has_group {
+        cluster.refusal(&[
+            "addon",
+            "set",
+            "shop",
+            "postgres",
+            "--replicas",
+            "1",
+            "--wait",
+            "5s",
+        ]);
+        assert_eq!(with_role(&cluster, "retired"), []);
+    }
     if is_service_behind {
         std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");
         let mut copy = Command::new("cp");

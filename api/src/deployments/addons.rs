@@ -11,6 +11,7 @@ use crate::server::problem::{QUERY_INVALID, codes};
 use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons, UpgradeAddon};
 use crate::wire::latest::apps::Event;
+use onward_formats::reason::last_line;
 use onward_statemachine::deployments::addons::{self, Id, State, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances};
@@ -142,8 +143,10 @@ fn health(
     if service.is_external() {
         return Ok((if failure.is_some() { "degraded" } else { "unknown" }, failure));
     }
+    let start_failure = start_failure(view, name)?;
     if let Some((_, group)) = replication::working_group(view, name)? {
         return Ok(match (addon_members::trouble(&group), failure) {
+            _ if group.is_orphaned() && start_failure.is_some() => ("down", start_failure),
             (Some((health, reason)), _) => (health, Some(reason)),
             (None, None) => ("healthy", None),
             (None, failure) => ("degraded", failure),
@@ -176,11 +179,17 @@ fn health(
         format!("the server {what}; see `onward app failures {name}`")
     });
     let lacks_standbys = addons::configuration(view, id)?.applied.is_replicated();
-    Ok(match problem.or(trouble).or(failure) {
+    Ok(match problem.or(start_failure).or(trouble).or(failure) {
         None if lacks_standbys => ("starting", Some("its standbys are being created".to_owned())),
         None => ("healthy", None),
         reason => (if is_up { "degraded" } else { "down" }, reason),
     })
+}
+
+fn start_failure(view: &dyn View, app: &Name) -> Result<Option<String>, Fault> {
+    let serving = instances::serving(view, app)?.unwrap_or_default();
+    let failure = instances::restart_failure(view, app, &serving)?;
+    Ok(failure.map(|it| format!("the server does not start: {}", last_line(&it.reason))))
 }
 
 fn lacks_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {
@@ -205,6 +214,7 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
             let (health, reason) = health(view, &id, service)?;
             (Some(health.to_owned()), reason)
         }
+        (State::Creating, Some(service)) => (None, start_failure(view, &service.app)?),
         _ => (None, None),
     };
     let stuck = match (health.as_deref(), service) {

@@ -20,6 +20,12 @@ pub fn without_output(reason: &str) -> &str {
     reason.split_once(SEPARATOR).map_or(reason, |(how, _)| how)
 }
 
+/// The last line of the output, where a program usually explains its failure; without output, the reason itself.
+pub fn last_line(reason: &str) -> &str {
+    let output = reason.split_once(SEPARATOR).map_or(reason, |(_, output)| output);
+    output.trim_end().lines().last().unwrap_or(reason).trim()
+}
+
 /// Separates output that starts on a line of its own.
 pub fn split_block(reason: &str) -> Option<(&str, &str)> {
     reason.split_once(&with_block("", ""))

@@ -125,6 +125,16 @@ alarms! {
             .fix("view_backups", "View backups")
     }
 
+    /// A replicated database has no primary, and a member waits for its node.
+    MemberUnavailable { member: Name, app: Name, node: NodeId }
+    ("data_node", "apps", Critical, "addon-replication.md#after-a-restore-of-the-cluster") {
+        about(App, app, format!(
+            "member `{member}` of the database of app `{app}` is waiting for node {node}, and may have the latest commits: \
+             start that machine, and let it join again if the cluster was restored"
+        ))
+        .command("; see ", format!("addon members {app} postgres"))
+    }
+
     /// A member of a replicated database has failed. Critical if the database accepts no writes.
     ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, accepts_writes: bool }
     ("addon_replicas", "apps", Varies, "addon-replication.md#failures") {
@@ -181,7 +191,7 @@ alarms! {
     /// A node has an unexpected copy of an app's data.
     UnexpectedCopy { app: Name, nodes: Vec<NodeId>, app_exists: bool }
     ("data_copy", "apps", Warning, "app-data.md#data-directory-alarms") {
-        let nodes = Vec::from_iter(nodes.iter().map(|node| format!("node {node}"))).join(", ");
+        let nodes = listed(nodes);
         let (meaning, advice) = if *app_exists {
             ("it may have writes that the app lacks", ", then use or delete the copy, or run ")
         } else {
@@ -190,6 +200,17 @@ alarms! {
         about(App, app, format!("there is an unexpected copy of the data of app `{app}`: it is on {nodes}, and {meaning}"))
             .command("; see ", format!("app data list {app}"))
             .command(advice, format!("app data acknowledge {app}"))
+    }
+
+    /// A node has the directory of a database member that the restored cluster does not know.
+    UnknownMember { member: Name, app: Name, nodes: Vec<NodeId> }
+    ("data_copy", "apps", Warning, "addon-replication.md#after-a-restore-of-the-cluster") {
+        about(App, member, format!(
+            "`{member}` on {} was a member of the database of app `{app}`, and may have its latest commits: keep this \
+             directory until the database runs and you have checked its data",
+            listed(nodes)
+        ))
+        .command("; see ", format!("app data list {member}"))
     }
 
     /// An app wrote a database outside of `$DATA_DIR`.
@@ -358,6 +379,10 @@ fn lacks_node(app: &Name, text: String) -> Description {
     about(App, app, text)
         .command("; see ", "node list")
         .fix_on(Named("nodes"), "add_agent", "Add agent")
+}
+
+fn listed(nodes: &[NodeId]) -> String {
+    Vec::from_iter(nodes.iter().map(|node| format!("node {node}"))).join(", ")
 }
 
 fn crashed(crashes: u32) -> String {

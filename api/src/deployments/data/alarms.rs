@@ -2,6 +2,7 @@
 
 use crate::convert::time;
 use onward_node::alarms::AppAlarm;
+use onward_statemachine::deployments::addons::{self, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Absence, Data, Directories, Kind};
 use onward_statemachine::{Fault, Millis, View, recovery};
@@ -22,7 +23,16 @@ pub(crate) fn critical(
         return Ok(alarms);
     }
     let (app, node) = (name.clone(), data.node);
-    if data.waiting_since.is_some() || row.absence == Some(Absence::Removed) {
+    let is_unavailable = data.waiting_since.is_some() || row.absence == Some(Absence::Removed);
+    // Only the service app has backups, and a member without its data could lose commits.
+    let group = replication::group_of(view, name)?.filter(|(_, group)| group.service() != name);
+    if let Some((id, _)) = group.filter(|_| is_unavailable) {
+        alarms.push(AppAlarm::MemberUnavailable {
+            member: app,
+            app: id.app,
+            node,
+        });
+    } else if is_unavailable {
         alarms.push(AppAlarm::DataUnavailable {
             app,
             node,
@@ -46,6 +56,16 @@ pub(crate) fn critical(
     Ok(alarms)
 }
 
+/// The app whose database may have had this member. The names of its members differ only in their suffix.
+fn former_owner(view: &dyn View, member: &Name) -> Result<Option<Name>, Fault> {
+    fn stem(name: &Name) -> Option<&str> {
+        name.0.rsplit_once('-').map(|(stem, _)| stem)
+    }
+    let mut services = addons::services(view)?.into_iter();
+    let found = services.find(|(service, id)| id.kind == "postgres" && stem(service) == stem(member));
+    Ok(found.map(|(_, id)| id.app))
+}
+
 /// Data in places where the app does not use it.
 pub(crate) fn stray_data(view: &dyn View, app: &Name, row: &Directories) -> Result<Vec<AppAlarm>, Fault> {
     let mut alarms = Vec::new();
@@ -56,10 +76,17 @@ pub(crate) fn stray_data(view: &dyn View, app: &Name, row: &Directories) -> Resu
     let unexpected = row.copies.iter().filter(|copy| row.is_unexpected(copy));
     let nodes = Vec::from_iter(unexpected.map(|copy| copy.node));
     if !nodes.is_empty() {
-        alarms.push(AppAlarm::UnexpectedCopy {
-            app: app.clone(),
-            nodes,
-            app_exists,
+        alarms.push(match former_owner(view, app)? {
+            Some(owner) if !app_exists => AppAlarm::UnknownMember {
+                member: app.clone(),
+                app: owner,
+                nodes,
+            },
+            _ => AppAlarm::UnexpectedCopy {
+                app: app.clone(),
+                nodes,
+                app_exists,
+            },
         });
     }
     alarms.extend(row.copies.iter().find_map(|copy| match &copy.observed.kind {

@@ -2,12 +2,11 @@
 
 use super::alarms;
 use crate::convert::time;
-use crate::deployments::missing;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
-use crate::server::problem::{Coded, PATH_INVALID, Problem};
+use crate::server::problem::{Coded, NOT_FOUND, PATH_INVALID, Problem};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::wire::app_data::{Copies, DataCopy, LoadDump};
 use futures::future::join_all;
@@ -107,7 +106,9 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         let is_known = data.is_some() || !row.copies.is_empty() || apps::get(view, &name)?.is_some();
         Ok(is_known.then(|| (data, row, Vec::from_iter(alarms.iter().map(ToString::to_string)))))
     });
-    let found = found.await?.or_else(|| missing(&name))?;
+    let found = found
+        .await?
+        .or_else(|| NOT_FOUND.because(format!("app `{name}` not found, and no node has data of it")))?;
     let nodes = BTreeSet::from_iter(found.value.1.copies.iter().map(|copy| copy.node));
     let mut measured = BTreeMap::new();
     if let Some(apps) = &app.dependencies.apps {

@@ -251,7 +251,10 @@ impl Operation<'_> {
                 reason: format!("its service app did not start: {reason}"),
             })],
             (Action::ReportServerDown(reason), _) => {
-                return Err(format!("the server does not start: {reason}"));
+                return Err(format!(
+                    "the server does not start: {}",
+                    onward_formats::reason::last_line(reason)
+                ));
             }
             (Action::Ensure(instance), Some(service)) => self.ensure(service, *instance).await?,
             (Action::ReleaseService, Some(service)) => vec![give_up(&service.app)],

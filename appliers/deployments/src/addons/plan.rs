@@ -222,17 +222,10 @@ impl ServiceApp {
             rollout.created > requested || !rollout.step.is_end() || rollout.modified > requested
         });
         let has_served = serving.release.is_some();
-        let is_failing =
-            |it: &instances::Rollout| it.kind.runs_again() && !it.step.is_end() && it.failures > 1;
-        let last_failure = if serving.active.is_empty() && recent.as_ref().is_some_and(is_failing) {
-            instances::failures(view, name, None, 1)?.items.pop()
-        } else {
-            None
-        };
         Ok(Some(ServiceApp {
-            restart_failure: last_failure
-                .filter(|(_, failure)| failure.at > addon.requested_at)
-                .map(|(_, failure)| failure.reason),
+            restart_failure: instances::restart_failure(view, name, &serving)?
+                .filter(|failure| failure.at > addon.requested_at)
+                .map(|failure| failure.reason),
             is_deleting: row.deleting,
             active: if serving.rollout.is_none() {
                 serving.active.pop()
@@ -411,7 +404,17 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
         && entry.service_app.as_ref().is_none_or(|app| app.active.is_none())
     {
         let has_started = group.keys.contains_key(replication::INITIALIZE);
-        if entry.needs_regrouping && (group.is_orphaned() || !group.is_strict) {
+        // An orphaned group may still elect a primary if the service app is only stopped, starting, or on an absent node.
+        let cannot_start = entry
+            .service_app
+            .as_ref()
+            .is_some_and(|app| app.restart_failure.is_some());
+        let is_given_up = if group.is_orphaned() {
+            cannot_start
+        } else {
+            !group.is_strict
+        };
+        if entry.needs_regrouping && is_given_up {
             return Some(Action::Dissolve);
         } else if !has_started && now.since(group.changed_at) > PATRONI_START_MS {
             return Some(Action::ReportPatroniFailure);

@@ -338,12 +338,14 @@ pub(super) async fn settle(
 }
 
 fn step(addon: &Addon) -> String {
+    if let (AddonState::Creating, Some(reason)) = (addon.state, &addon.health_reason) {
+        return format!("waiting for the next restart, because {reason}");
+    }
+    let roles = addon.members.iter().map(|member| member.role.as_str());
+    let roles = Vec::from_iter(roles.filter(|role| *role != "retired"));
     match (addon.state, &addon.database) {
         (AddonState::Removing, _) => "removing".to_owned(),
-        _ if !addon.members.is_empty() => {
-            let roles = addon.members.iter().map(|member| member.role.as_str());
-            format!("starting its members ({})", Vec::from_iter(roles).join(", "))
-        }
+        _ if !roles.is_empty() => format!("starting its members ({})", roles.join(", ")),
         _ if !addon.variables.is_empty() => "applying its configuration".to_owned(),
         (_, None) => "selecting a server".to_owned(),
         (_, Some(database)) if addon.external => format!("setting up {database} on the site's server"),

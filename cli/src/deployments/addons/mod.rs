@@ -242,7 +242,11 @@ impl Target {
                 )));
             }
             if !is_announced {
-                session.output.message(&format!("waiting for {self} to start"));
+                let reason = addon.health_reason.map(|it| format!(": {}", printable(&it)));
+                let reason = reason.unwrap_or_default();
+                session
+                    .output
+                    .message(&format!("waiting for {self} to start{reason}"));
                 is_announced = true;
             }
             tokio::time::sleep(POLL_INTERVAL).await;

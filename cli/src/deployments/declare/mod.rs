@@ -355,6 +355,7 @@ pub(super) fn differences(before: &Value, after: &Value) -> Vec<String> {
             _ if old == new => {}
             _ if !within.is_empty() => found.extend(within.iter().map(|change| format!("{name}.{change}"))),
             (Value::Null, Value::Number(_)) => found.push(format!("{name} changed")),
+            (Value::Number(_), Value::Null) if name == "replicas" => found.push(format!("{name} set to 1")),
             (Value::Number(_), Value::Null) => found.push(format!("{name} reset to the default")),
             (Value::Null, _) => found.push(format!("{name} added")),
             (_, Value::Null) => found.push(format!("{name} removed")),

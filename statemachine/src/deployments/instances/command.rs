@@ -342,7 +342,9 @@ pub enum Refusal {
         owner: Name,
     },
     /// A rollout is under way already.
-    #[error("rollout {rollout} of app `{app}` is still in progress")]
+    #[error(
+        "rollout {rollout} of app `{app}` is still in progress; if it does not finish, see `onward app failures {app}`"
+    )]
     Busy { app: Name, rollout: RolloutNumber },
     /// The instance to replace is not the active one.
     #[error("cannot replace the instance of app `{app}`: it is not currently active")]

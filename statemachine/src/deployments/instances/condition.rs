@@ -59,6 +59,16 @@ impl Trouble {
     }
 }
 
+/// The latest failure of an app that is down, and whose restart has failed repeatedly.
+pub fn restart_failure(view: &dyn View, name: &Name, serving: &Serving) -> Result<Option<Failure>, Fault> {
+    let last = ROLLOUTS.get(view, &(name.clone(), serving.last_rollout))?;
+    let is_failing = last.is_some_and(|it| it.kind.runs_again() && !it.step.is_end() && it.failures > 1);
+    if !serving.active.is_empty() || !is_failing {
+        return Ok(None);
+    }
+    FAILURES.get(view, &(name.clone(), serving.last_failure))
+}
+
 /// The problem of an app, if it has one.
 pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Result<Option<Trouble>, Fault> {
     if !app.running || app.deleting {

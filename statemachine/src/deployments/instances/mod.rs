@@ -61,7 +61,7 @@ pub use batch::{LAUNCH_MAX, Launch, LaunchReport, LaunchResult};
 pub(crate) use check::check;
 pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
-pub use condition::{Condition, Trouble, condition, effect_of, needs_deploy, trouble};
+pub use condition::{Condition, Trouble, condition, effect_of, needs_deploy, restart_failure, trouble};
 pub use delegation::{Delegation, delegation};
 pub use endings::EndReport;
 pub use event::Event;
