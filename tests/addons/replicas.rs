@@ -477,6 +477,8 @@ fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
     assert_eq!(with_role(&cluster, "retired"), []);
     told(&cluster, &format!("app stop {} --yes", service.name));
     if has_group {
+        let refusal = cluster.refusal(&["app", "start", &members[0].name, "--without-data"]);
+        assert!(refusal.contains("no primary"), "{refusal}");
         cluster.refusal(&[
             "addon",
             "set",

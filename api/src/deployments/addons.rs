@@ -146,7 +146,7 @@ fn health(
     let start_failure = start_failure(view, name)?;
     if let Some((_, group)) = replication::working_group(view, name)? {
         return Ok(match (addon_members::trouble(&group), failure) {
-            _ if group.is_orphaned() && start_failure.is_some() => ("down", start_failure),
+            _ if group.is_orphaned() => ("down", start_failure),
             (Some((health, reason)), _) => (health, Some(reason)),
             (None, None) => ("healthy", None),
             (None, failure) => ("degraded", failure),
@@ -188,8 +188,16 @@ fn health(
 
 fn start_failure(view: &dyn View, app: &Name) -> Result<Option<String>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
-    let failure = instances::restart_failure(view, app, &serving)?;
-    Ok(failure.map(|it| format!("the server does not start: {}", last_line(&it.reason))))
+    if let Some(failure) = instances::restart_failure(view, app, &serving)? {
+        return Ok(Some(format!(
+            "the server does not start: {}",
+            last_line(&failure.reason)
+        )));
+    }
+    let is_orphaned = replication::working_group(view, app)?.is_some_and(|(_, group)| group.is_orphaned());
+    Ok(is_orphaned.then(|| {
+        "the members have not elected a primary since the restore of the cluster; let their nodes join again".to_owned()
+    }))
 }
 
 fn lacks_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {

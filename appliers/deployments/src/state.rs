@@ -88,6 +88,8 @@ pub(crate) struct Membership {
     pub(crate) homes: BTreeMap<Name, NodeId>,
     /// The nodes that the other members have, or are getting.
     pub(crate) taken: BTreeSet<NodeId>,
+    /// Whether an earlier member needs a node too. Two that are placed in the same pass could get the same one.
+    pub(crate) must_wait: bool,
 }
 
 impl Membership {
@@ -99,12 +101,18 @@ impl Membership {
         for member in &group.members {
             homes.extend(data::get(view, member)?.map(|data| (member.clone(), data.node)));
         }
+        let mut must_wait = false;
+        for earlier in group.members.iter().take_while(|it| *it != app) {
+            must_wait |=
+                !homes.contains_key(earlier) && apps::get(view, earlier)?.is_some_and(|row| row.running);
+        }
         let taken = data::nodes_of_other_members(view, &group, app)?;
         Ok(Some(Box::new(Membership {
             id,
             group,
             homes,
             taken,
+            must_wait,
         })))
     }
 }

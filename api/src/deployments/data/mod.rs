@@ -45,6 +45,8 @@ codes!(data::Refusal {
     NothingToUndo => 409 "app_data_nothing_to_undo",
     /// The app's latest backup cannot be deleted.
     LatestBackup => 409 "app_data_latest_backup",
+    /// A member of a replicated database cannot give up its data while there is no primary.
+    NoPrimary => 409 "app_data_no_primary",
     /// The app is running with its data, so the data cannot be abandoned.
     Available => 409 "app_data_available",
     /// An external database can be restored only while its service app is running.

@@ -108,7 +108,11 @@ impl<'a> Placer<'a> {
         if self.is_spared(node) {
             return Err(Exclusion::Server);
         }
-        if app.member.as_ref().is_some_and(|it| it.taken.contains(&node)) {
+        if app
+            .member
+            .as_ref()
+            .is_some_and(|it| it.taken.contains(&node) || it.must_wait)
+        {
             return Err(Exclusion::Member);
         }
         self.nodes.fit(node, app.requirements, selector)

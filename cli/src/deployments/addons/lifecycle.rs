@@ -339,7 +339,7 @@ pub(super) async fn settle(
 
 fn step(addon: &Addon) -> String {
     if let (AddonState::Creating, Some(reason)) = (addon.state, &addon.health_reason) {
-        return format!("waiting for the next restart, because {reason}");
+        return format!("waiting, because {reason}");
     }
     let roles = addon.members.iter().map(|member| member.role.as_str());
     let roles = Vec::from_iter(roles.filter(|role| *role != "retired"));

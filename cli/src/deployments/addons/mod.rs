@@ -207,8 +207,18 @@ impl Target {
 
     /// The primary of a replicated database, which works even if the service app's node has failed.
     async fn running_primary(&self, session: &mut Session<'_>) -> Result<String> {
-        match members::primary(&self.get(&session.client).await?) {
+        let addon = self.get(&session.client).await?;
+        let is_down =
+            addon.health.as_deref() == Some("down") && addon.members.iter().any(|it| it.role != "retired");
+        match members::primary(&addon) {
             Some(primary) => Ok(primary.name.clone()),
+            None if is_down => {
+                let reason = addon.health_reason.unwrap_or_default();
+                Err(Failure::Refused(format!(
+                    "{self} is not available: {}",
+                    printable(&reason)
+                )))
+            }
             None => self.running_service_app(session).await,
         }
     }

@@ -52,6 +52,13 @@ pub(super) async fn restore(
     session
         .output
         .message(&format!("{target} runs as app {}", printable(&source)));
+    let members = target.get(&session.client).await?.members;
+    if into.is_none() && members.iter().any(|member| member.role == "unknown") {
+        session.output.message(
+            "warning: some members are unreachable, and may have commits that the backups lack; if their machines still exist, start \
+             those first",
+        );
+    }
     let Some(Point(to)) = to else {
         if options.is_default() {
             wait_until_observed(session, &target, &source).await?;

@@ -171,6 +171,11 @@ pub enum Refusal {
     MemberOnNode { app: Name, node: NodeId },
     #[error("cannot rebuild app `{app}`: it must be a standby that has fallen behind a running primary")]
     NotRebuildable { app: Name },
+    #[error(
+        "the database has no primary from which to clone member `{app}`, which may have the latest commits; start the machine of that \
+         member, and let it join again if the cluster was restored"
+    )]
+    NoPrimary { app: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

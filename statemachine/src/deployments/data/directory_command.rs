@@ -395,6 +395,7 @@ impl Draft<'_> {
         if self.can_rebuild()? {
             return self.rebuild();
         }
+        self.check_has_primary()?;
         if data.waiting_since.is_none()
             && self.row.problem().is_some()
             && super::is_external(self.view, &self.app)?

@@ -55,6 +55,16 @@ impl Draft<'_> {
         Ok(self.group()?.is_some_and(|group| group.can_rebuild(&self.app)))
     }
 
+    /// Without a primary, a member may have the only copy of the latest commits.
+    pub(super) fn check_has_primary(&self) -> Verdict {
+        match self.group()? {
+            Some(group) if !group.is_led() && *group.service() != self.app => {
+                self.refuse(|app| Refusal::NoPrimary { app })
+            }
+            _ => Ok(()),
+        }
+    }
+
     pub(super) fn rebuild(&mut self) -> Verdict {
         if self.data.is_none() || !self.can_rebuild()? {
             return self.refuse(|app| Refusal::NotRebuildable { app });
