@@ -79,14 +79,16 @@ export function create() {
       kind: { label: "Source", options: { repository: "Git repository", image: "Container image" } },
       source: { label: "Repository or image", hint: "For example, `https://git.example/shop.git` or `nginx:1.27`" },
       ref: { label: "Branch", optional: true, hint: "For repositories only. Default: `main`" },
-      run: { label: "Command", optional: true, hint: "Must listen on `$PORT`. Optional for images" },
+      run: { label: "Command", optional: true, hint: "Must listen on `$PORT`. Detected by default" },
+      login: { label: "Login secret", optional: true, hint: "For a private repository: a secret with `https://USER:TOKEN@HOST`" },
       port: { label: "Container port", type: "number", min: 1, max: 65535, optional: true },
       host: { label: "Host", optional: true, hint: "The host name that the ingress routes to this app" },
     },
     verb: "Create and deploy",
     done: ({ name }) => `App ${name} created, and its deploy started`,
-    async review({ name, kind, source, ref, run, port, host }) {
-      const from = kind === "image" ? { image: source } : { source: { repository: source, ref: ref || "main" } };
+    async review({ name, kind, source, ref, run, login, port, host }) {
+      const repository = { source: { repository: source, ref: ref || "main" }, detect: true, login_secret: login || undefined };
+      const from = kind === "image" ? { image: source } : repository;
       const spec = { ...from, run, port, routes: host ? [{ host }] : [] };
       const afterwards = async () => {
         await write("POST", path`apps/${name}/deploy`, {});

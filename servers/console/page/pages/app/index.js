@@ -18,6 +18,7 @@ import { jobsTab, retryFailedTasks, runFailedJob } from "./jobs.js";
 import { logsTab } from "./logs.js";
 import { overviewTab } from "./overview.js";
 import { deploy, redeclare, rollBack, rollOut } from "./rollouts.js";
+import { settingsTab } from "./settings.js";
 import { variablesTab } from "./variables.js";
 
 /**
@@ -50,6 +51,7 @@ const TABS = {
   deploys: ["Deploys", deploysTab, "guides/apps.md#releases-and-rollbacks"],
   logs: ["Logs", logsTab, "guides/debugging-apps.md#view-logs"],
   variables: ["Variables", variablesTab, "guides/apps.md#change-environment-variables-and-configuration"],
+  settings: ["Settings", settingsTab, "guides/apps.md#change-environment-variables-and-configuration"],
   domains: ["Domains", domainsTab, "guides/ingress.md"],
   data: ["Add-ons and backups", dataTab, "guides/addons.md"],
   jobs: ["Jobs", jobsTab, "guides/jobs.md"],
