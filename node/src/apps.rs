@@ -1,6 +1,6 @@
 //! What a node knows of apps beyond the log: their traffic, what they use, and where they are reached.
 
-use crate::{BoxFuture, CallError, RunningCommand, Times};
+use crate::{BoxFuture, CallError, DiskReport, RunningCommand, Times};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
@@ -50,6 +50,8 @@ pub trait Apps: Send + Sync + 'static {
 
     /// The sizes of an app's data directories on any node, by their IDs. Empty if the node does not respond.
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
+    /// The disk space of any node; `None` if the node does not respond.
+    fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>>;
     /// Why published ports of an app do not listen on this node.
     fn port_errors(&self, app: &Name) -> BTreeMap<u16, String>;
     /// Where the ingress listens, and the domain below which every app has a name.

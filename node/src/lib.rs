@@ -10,6 +10,7 @@ mod cluster;
 mod commands;
 mod controllers;
 mod differences;
+mod disks;
 mod error;
 mod files;
 mod inventory;
@@ -42,6 +43,7 @@ pub use commands::{
 };
 pub use controllers::{Controllers, Hardware, Sensor};
 pub use differences::differences;
+pub use disks::{DiskReport, FileSystemUsage, default_disk_reserve};
 pub use error::CallError;
 pub use files::{FilePieces, FileStore, Files, FilesError, OffloadStatus, Replicated, Upload, UploadHeader};
 pub use inventory::{InventorySource, SyncChange, SyncPlan};

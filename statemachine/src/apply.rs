@@ -258,13 +258,16 @@ fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, 
     if let Some(refusal) = recovery::check_command(txn, command)? {
         return Err(Stop::Refuse(Refusal::Recovery(refusal)));
     }
+    teams::check_command(txn, command).map_err(|stop| stop.map(Refusal::Teams))?;
     let mut accepted = decide(txn, ctx, command)?;
-    let follow_up = follow_up::of(txn, command)?;
+    let follow_ups = follow_up::of(txn, command)?;
     evolve_all(txn, ctx, &accepted.events)?;
-    match follow_up.map(|command| step(txn, ctx, &command)) {
-        Some(Ok(more)) => accepted.events.extend(more.events),
-        Some(Err(Stop::Fault(fault))) => return Err(Stop::Fault(fault)),
-        Some(Err(Stop::Refuse(_))) | None => {}
+    for command in follow_ups {
+        match step(txn, ctx, &command) {
+            Ok(more) => accepted.events.extend(more.events),
+            Err(Stop::Fault(fault)) => return Err(Stop::Fault(fault)),
+            Err(Stop::Refuse(_)) => {}
+        }
     }
     Ok(accepted)
 }

@@ -9,26 +9,27 @@ use crate::log::system;
 
 pub(crate) const FEATURE_LEVEL: u32 = 12;
 
-/// The command that runs once `command` is accepted. `view` has the state before both. If the follow-up is refused, `command`
+/// The commands that run once `command` is accepted. `view` has the state before it. If a follow-up is refused, `command`
 /// still stands.
-pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Option<Command>, Fault> {
+pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fault> {
     match command {
         Command::Instances(instances::Command::Rollback { app, release }) if is_enabled(view)? => {
             let restored = instances::restored_configuration(view, app, *release)?;
-            Ok(restored.map(|spec| {
+            Ok(Vec::from_iter(restored.map(|spec| {
                 Command::Apps(apps::Command::Set {
                     name: app.clone(),
                     spec: Box::new(spec),
                     expect: None,
                 })
-            }))
+            })))
         }
         Command::Addons(addons::Command::Report {
             id,
             report: addons::Report::Ensured { .. },
             ..
-        }) if addons::deploys_when_ready(view, id)? => release(view, &id.app),
-        _ => Ok(None),
+        }) if addons::deploys_when_ready(view, id)? => release(view, &id.app).map(Vec::from_iter),
+        Command::Teams(command) => crate::teams::follow_ups(view, command),
+        _ => Ok(Vec::new()),
     }
 }
 

@@ -270,6 +270,18 @@ pub const OWNERS: u8 = 0x7b;
 pub const OWNERS_CHANGED: u8 = 0x7c;
 /// How many teams were ever created, one row.
 pub const TEAMS_CREATED: u8 = 0x7d;
+/// The disk quotas and end dates of teams, by name.
+pub const TEAM_TERMS: u8 = 0xb8;
+/// The rules for all teams, one row.
+pub const TEAM_POLICY: u8 = 0xb9;
+/// Suspended teams by name.
+pub const TEAM_SUSPENSIONS: u8 = 0xba;
+/// The tokens that members have created, by (team, token name).
+pub const TEAM_TOKENS: u8 = 0xbb;
+/// The people from whom tokens stem, by token name.
+pub const TOKEN_PERSONS: u8 = 0xbc;
+/// The nodes whose disk is nearly full.
+pub const FULL_NODES: u8 = 0xbd;
 
 /// Files by name.
 pub const FILES: u8 = 0x60;

@@ -5,6 +5,7 @@ mod apps;
 mod browser;
 mod deploys;
 mod large;
+mod members;
 mod modules;
 mod pages;
 mod pictures;

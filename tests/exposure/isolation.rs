@@ -9,11 +9,11 @@ use std::fs;
 use std::process::{Command, Output};
 
 /// Writes the app's secret to every place that an app has, and serves.
-const RUN: &str = r#"for place in . "$HOME" "$TMPDIR" "$DATA_DIR"; do echo "$KEY" >"$place/key"; done; echo "$KEY"; exec python3 app.py"#;
+const RUN: &str = r#"for place in . "$HOME" "$TMPDIR" "$DATA_DIR"; do echo "$KEY" >"$place/key"; done; case $(id -un) in onward-red | onward-blue) echo "$KEY" >/tmp/key; esac; echo "$KEY"; exec python3 app.py"#;
 const BUILD: &str = r#"echo "$KEY" | tee built "$CACHE_DIR/key"; chmod 755 ."#;
 /// Tries every path in its input. Prints those that it can change, and those that contain the text `$0`.
 const PROBE: &str = r#"while read -r path; do
-    if [ -O "$path" ] || [ -L "$path" ]; then continue; fi
+    if [ -O "$path" ] || [ -L "$path" ] || [ "$path" -ef /tmp ]; then continue; fi
     if [ -w "$path" ]; then echo "writable $path"; fi
     if [ -f "$path" ] && grep -qs "$0" "$path"; then echo "readable $path"; fi
 done"#;
@@ -29,12 +29,18 @@ stop.set()
 print(count)";
 
 /// A cluster in which each of these teams has one app with its own name and secret.
-fn site_with(teams: &[&str]) -> Secure {
+pub(super) fn site_with(teams: &[&str]) -> Secure {
+    let site = Secure::start(1);
+    add_teams(&site, teams);
+    site
+}
+
+pub(super) fn add_teams(site: &Secure, teams: &[&str]) {
     assert!(
         nix::unistd::Uid::effective().is_root(),
         "switching users requires root"
     );
-    let (site, source) = (Secure::start(1), Clone::new());
+    let source = Clone::new();
     for team in teams {
         let app = format!("{team}-app");
         if *team != "default" {
@@ -56,24 +62,23 @@ fn site_with(teams: &[&str]) -> Secure {
             "",
         );
     }
-    site
 }
 
-fn exec(site: &Secure, app: &str, command: &[&str], input: &str) -> Output {
+pub(super) fn exec(site: &Secure, app: &str, command: &[&str], input: &str) -> Output {
     run(&mut site.cli(&[&["exec", app, "--"], command].concat()), input)
 }
 
-fn printed(output: &Output) -> String {
+pub(super) fn printed(output: &Output) -> String {
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
 
 /// What `onward status` shows to a member of a team.
-fn status_of<'a>(site: &'a Secure, team: &str) -> impl Fn() -> String + use<'a> {
+pub(super) fn status_of<'a>(site: &'a Secure, team: &str) -> impl Fn() -> String + use<'a> {
     let token = site.ok(&["token", "create", team, "--team", team], "");
     move || status_text(&run(site.cli(&["status"]).env("ONWARD_TOKEN", token.trim()), ""))
 }
 
-fn get(site: &Secure, app: &str, path: &str) -> reqwest::Result<String> {
+pub(super) fn get(site: &Secure, app: &str, path: &str) -> reqwest::Result<String> {
     let request = http_client().get(format!("http://{}{path}", site.text("/nodes/0/ingress")));
     request
         .header("Host", format!("{app}.apps.onward.internal"))

@@ -1,8 +1,11 @@
 //! The exposure of a server that requires access to unauthenticated clients. Each test asks a running server which
 //! routes, roles, sockets or files it has, and fails for any without a row here.
 
+mod disks;
 mod files;
 mod isolation;
+mod life_cycle;
+mod network;
 mod routes;
 mod sockets;
 mod systemd;

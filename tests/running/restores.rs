@@ -4,12 +4,11 @@ use super::directories::deploy;
 use super::{RUN, ask, home, json, told};
 use crate::addons::hooks::{site_postgres, site_postgres_in};
 use crate::addons::postgres::{service_app, sql};
-use crate::support::command::words;
+use crate::support::small_disk::SmallDisk;
 use crate::support::{Cluster, Process, eventually};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
-use std::process::Command;
 use std::time::{Duration, Instant};
 
 const DIRECTORY_STEPS: [&str; 5] = ["unpacking", "switching", "checking", "loading", "reverting"];
@@ -166,7 +165,7 @@ impl<'a> Subject<'a> {
         });
     }
 
-    fn check_full_disk(&self, disk: &Disk) {
+    fn check_full_disk(&self, disk: &SmallDisk) {
         self.check(|subject| {
             disk.fill();
             // A step may fail, or wait for space.
@@ -176,35 +175,6 @@ impl<'a> Subject<'a> {
             }
             disk.free();
         });
-    }
-}
-
-/// A small file system for the data directories of the server's apps.
-struct Disk(PathBuf);
-
-impl Disk {
-    fn mount(cluster: &Cluster, size: &str) -> Disk {
-        let disk = Disk(cluster.nodes[0].dir.join("data-apps"));
-        fs::create_dir_all(&disk.0).expect("writable");
-        let options = format!("-t tmpfs -o size={size} tmpfs");
-        let mount = Command::new("mount").args(words(&options)).arg(&disk.0).status();
-        assert!(mount.expect("mount runs").success(), "this test requires root");
-        disk
-    }
-
-    fn fill(&self) {
-        let mut filler = fs::File::create(self.0.join(".filler")).expect("writable");
-        std::io::copy(&mut std::io::repeat(0), &mut filler).expect_err("the disk is full");
-    }
-
-    fn free(&self) {
-        fs::remove_file(self.0.join(".filler")).expect("the filler");
-    }
-}
-
-impl Drop for Disk {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("--lazy").arg(&self.0).status();
     }
 }
 
@@ -231,7 +201,7 @@ fn of_an_external_database_survive_a_kill_in_each_step() {
 #[ignore = "fills a disk many times"]
 fn of_an_app_survive_a_full_disk_in_each_step() {
     let cluster = Cluster::start(1);
-    let disk = Disk::mount(&cluster, "32m");
+    let disk = SmallDisk::mount(&cluster.nodes[0].dir, "size=32m");
     Subject::app(&cluster).check_full_disk(&disk);
 }
 
@@ -239,7 +209,7 @@ fn of_an_app_survive_a_full_disk_in_each_step() {
 #[ignore = "fills a disk many times"]
 fn of_a_managed_database_survive_a_full_disk_in_each_step() {
     let cluster = Cluster::start_with_keys(1);
-    let disk = Disk::mount(&cluster, "400m");
+    let disk = SmallDisk::mount(&cluster.nodes[0].dir, "size=400m");
     Subject::database(&cluster, None).check_full_disk(&disk);
 }
 
@@ -248,7 +218,7 @@ fn of_a_managed_database_survive_a_full_disk_in_each_step() {
 fn of_an_external_database_survive_a_full_disk_in_each_step() {
     let cluster = Cluster::start_with_keys(1);
     // The external server's files are on the same disk.
-    let disk = Disk::mount(&cluster, "200m");
+    let disk = SmallDisk::mount(&cluster.nodes[0].dir, "size=200m");
     let (_server, url) = site_postgres_in(&disk.0.join(".server"));
     Subject::database(&cluster, Some(&url)).check_full_disk(&disk);
 }

@@ -15,6 +15,7 @@ pub mod peers;
 mod ports;
 pub mod secure;
 pub mod site;
+pub mod small_disk;
 
 pub use ports::free_ports;
 

@@ -70,6 +70,14 @@ codes!(access::Refusal {
     OutlivesCaller => 403 "token_outlives_caller",
     /// The cluster is a restore drill, which rejects the tokens in its backup.
     TokenSuspended => 401 "token_suspended",
+    /// A member can create a token only for one of their teams, or for one of its apps.
+    NotOfOwnTeam => 403 "token_not_of_own_team",
+    /// A token that a member creates must expire within 366 days.
+    ExpiryRequired => 400 "token_expiry_required",
+    /// The app of a new token does not exist, or belongs to another team.
+    AppNotOfTeam => 404 "token_app_not_found",
+    /// The token's team is suspended.
+    TeamSuspended => 403 "token_team_suspended",
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {
@@ -91,6 +99,7 @@ impl AffectedObjects for Happening {
             | Happening::TokenRevoked { name }
             | Happening::PasswordSet { name, .. }
             | Happening::TokenRolesSet { name, .. }
+            | Happening::TokenGivenToTeam { name, .. }
             | Happening::SignedIn { name, .. } => {
                 found.insert(Subject::Token(Token(name.clone())));
             }
@@ -152,6 +161,7 @@ impl HistoryObject for Token {
                 | Happening::TokenRevoked { name }
                 | Happening::PasswordSet { name, .. }
                 | Happening::TokenRolesSet { name, .. }
+                | Happening::TokenGivenToTeam { name, .. }
                 | Happening::SignedIn { name, .. },
             ) => *name == self.0,
             _ => false,

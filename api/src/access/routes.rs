@@ -24,6 +24,8 @@ query! {
     Cascade {
         /// Also revoke the tokens that this token created, directly or through other tokens.
         descendants: Option<bool>,
+        /// Also revoke all sessions and tokens that stem from the same person. Requires `write token/*`.
+        person: Option<bool>,
     }
 }
 
@@ -139,12 +141,23 @@ async fn create(app: App, call: Call, Json(token): Json<CreateToken>) -> Answer 
         .answer()
 }
 
-/// What a token has issued; `None` if there is no such token.
-fn dependents(view: &dyn View, now: Millis, name: &str, cascades: bool) -> Result<Option<Dependents>, Fault> {
+/// What a token has issued, together with `others`; `None` if there is no such token.
+fn dependents(
+    view: &dyn View,
+    now: Millis,
+    name: &str,
+    cascades: bool,
+    others: BTreeSet<String>,
+) -> Result<Option<Dependents>, Fault> {
     if access::token(view, name)?.is_none() {
         return Ok(None);
     }
-    let descendants = access::descendants(view, name)?;
+    let mut descendants = access::descendants(view, name)?;
+    descendants.extend(Vec::from_iter(
+        others
+            .into_iter()
+            .filter(|it| it != name && !descendants.contains(it)),
+    ));
     let mut issuers = BTreeSet::from([name]);
     if cascades {
         issuers.extend(descendants.iter().map(String::as_str));
@@ -167,7 +180,9 @@ fn dependents(view: &dyn View, now: Millis, name: &str, cascades: bool) -> Resul
 async fn get_dependents(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let now = app.dependencies.proposer.now();
     let found = app
-        .read(read.fresh, |view| dependents(view, now, &name, false))
+        .read(read.fresh, |view| {
+            dependents(view, now, &name, false, BTreeSet::new())
+        })
         .await?;
     found
         .or_else(|| NOT_FOUND.because(format!("token `{name}` not found")))?
@@ -175,12 +190,21 @@ async fn get_dependents(app: App, Path(name): Path<String>, Params(read): Params
 }
 
 async fn revoke(app: App, Path(name): Path<String>, Params(cascade): Params<Cascade>, call: Call) -> Answer {
-    let cascades = cascade.descendants == Some(true);
+    let (cascades, is_person) = (cascade.descendants == Some(true), cascade.person == Some(true));
     let now = app.dependencies.proposer.now();
     let found = app
-        .read(Fresh::default(), |view| dependents(view, now, &name, cascades))
+        .read(Fresh::default(), |view| {
+            let others = if is_person {
+                access::tokens_of_person(view, &name)?
+            } else {
+                BTreeSet::new()
+            };
+            dependents(view, now, &name, cascades || is_person, others)
+        })
         .await?;
-    let command = if cascades {
+    let command = if is_person {
+        Command::RevokePerson { name }
+    } else if cascades {
         Command::RevokeWithDescendants { name }
     } else {
         Command::RevokeToken { name }

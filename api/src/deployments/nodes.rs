@@ -6,11 +6,11 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read as ReadParams;
-use crate::server::problem::codes;
+use crate::server::problem::{NOT_FOUND, codes};
 use crate::server::request::{Call, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
 use crate::wire::latest::apps::Event;
-use crate::wire::nodes::{Capacity, Labels, Node, Nodes, Offer};
+use crate::wire::nodes::{Capacity, Disks, FileSystem, Labels, Node, Nodes, Offer};
 use onward_access::AuthorizedView;
 use onward_statemachine::deployments::nodes::{self, Command, Drained};
 use onward_statemachine::deployments::{agents, apps, instances};
@@ -60,6 +60,10 @@ endpoints! {
     /// List nodes with their apps, labels and drain state
     NODE_LIST => list,
         All(Read, App), query<ReadParams>, answer<Nodes>;
+
+    /// Get the free space of the file systems that a node uses for apps
+    NODE_DISKS => disks,
+        All(Read, Cluster), query<ReadParams>, answer<Disks>;
 
     /// Drain a node, moving its apps to other nodes
     NODE_DRAIN => start,
@@ -130,6 +134,34 @@ async fn list(app: App, Params(params): Params<ReadParams>) -> Answer {
     app.scan(params.fresh, read).await?.answer()
 }
 
+async fn disks(app: App, Path(node): Path<u64>, Params(params): Params<ReadParams>) -> Answer {
+    let found = app.read(
+        params.fresh,
+        |view| Ok(nodes::places(view)?.remove(&NodeId(node))),
+    );
+    let found = found
+        .await?
+        .or_else(|| NOT_FOUND.because(format!("node {node} not found")))?;
+    let report = match &app.dependencies.apps {
+        Some(apps) => apps.disks(NodeId(node)).await,
+        None => None,
+    };
+    let file_systems = report
+        .unwrap_or_default()
+        .file_systems
+        .into_iter()
+        .map(|it| FileSystem {
+            directory: it.directory,
+            free_bytes: it.free_bytes,
+            total_bytes: it.total_bytes,
+            reserve_bytes: it.reserve_bytes,
+            free_inodes: (it.total_inodes > 0).then_some(it.free_inodes),
+            nearly_full: it.is_nearly_full,
+        });
+    let file_systems = file_systems.collect();
+    found.map(|_| Disks { node, file_systems }).answer()
+}
+
 async fn start(app: App, Path(node): Path<u64>, call: Call) -> Answer {
     let command = Command::Drain { node: NodeId(node) };
     app.propose(call, AnyCommand::Nodes(command)).await?.answer()
@@ -156,6 +188,10 @@ impl ConvertFrom<nodes::Event> for Event {
         match event {
             nodes::Event::Drained { node } => Event::NodeDrained { node: node.0 },
             nodes::Event::Resumed { node } => Event::NodeResumed { node: node.0 },
+            nodes::Event::DiskReported { node, is_full } => Event::NodeDiskReported {
+                node: node.0,
+                nearly_full: is_full,
+            },
             nodes::Event::Forgotten { node } => Event::NodeForgotten { node: node.0 },
             nodes::Event::CapacityReported { node, capacity } => Event::NodeCapacityReported {
                 node: node.0,

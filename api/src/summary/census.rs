@@ -284,6 +284,11 @@ fn count_services(view: &dyn View, tally: &mut Tally) -> Result<Vec<SiteAlarm>, 
 fn count_space(view: &dyn View, summary: &mut Summary) -> Result<Vec<ServerAlarm>, Fault> {
     let share =
         |space: &Space| Some(percent(space.bytes, space.quota_bytes?)).filter(|share| *share >= NEARLY_FULL);
+    summary.full_nodes = Vec::from_iter(
+        onward_statemachine::deployments::nodes::full(view)?
+            .iter()
+            .map(|node| node.0),
+    );
     let mut alarms = Vec::new();
     for storage in every(|after| objects::storages(view, after, PAGE)) {
         let (_, about) = storage?;

@@ -1,9 +1,9 @@
 //! Conversions to and from [`wire::teams`](crate::wire::teams).
 
-use crate::convert::{Convert, ConvertFrom};
+use crate::convert::{Convert, ConvertFrom, time};
 use crate::wire::access::Event;
-use crate::wire::teams::{Quota, Usage};
-use onward_statemachine::teams;
+use crate::wire::teams::{Policy, Quota, Terms, Usage};
+use onward_statemachine::{Millis, teams};
 
 impl ConvertFrom<teams::Quota> for Quota {
     fn convert_from(quota: teams::Quota) -> Self {
@@ -38,6 +38,44 @@ impl ConvertFrom<Quota> for teams::Quota {
     }
 }
 
+impl ConvertFrom<teams::Terms> for Terms {
+    fn convert_from(terms: teams::Terms) -> Self {
+        Terms {
+            disk_mib: terms.disk_mib,
+            ends_at: terms.ends_at.map(time),
+        }
+    }
+}
+
+impl ConvertFrom<Terms> for teams::Terms {
+    fn convert_from(terms: Terms) -> Self {
+        teams::Terms {
+            disk_mib: terms.disk_mib,
+            ends_at: terms
+                .ends_at
+                .map(|at| Millis(at.0.timestamp_millis().try_into().unwrap_or(0))),
+        }
+    }
+}
+
+impl ConvertFrom<teams::Policy> for Policy {
+    fn convert_from(policy: teams::Policy) -> Self {
+        Policy {
+            disk_mib: policy.disk_mib,
+            isolate_network: policy.isolates_network,
+        }
+    }
+}
+
+impl ConvertFrom<Policy> for teams::Policy {
+    fn convert_from(policy: Policy) -> Self {
+        teams::Policy {
+            disk_mib: policy.disk_mib,
+            isolates_network: policy.isolate_network,
+        }
+    }
+}
+
 impl ConvertFrom<teams::Usage> for Usage {
     fn convert_from(usage: teams::Usage) -> Self {
         Usage {
@@ -61,6 +99,16 @@ impl ConvertFrom<teams::Event> for Event {
             teams::Event::DefaultsSet { quota } => Event::TeamDefaultsSet {
                 quota: quota.convert(),
             },
+            teams::Event::TermsSet { name, terms } => Event::TeamTermsSet {
+                name,
+                terms: terms.convert(),
+            },
+            teams::Event::PolicySet { policy } => Event::TeamPolicySet {
+                policy: policy.convert(),
+            },
+            teams::Event::Suspended { name, .. } => Event::TeamSuspended { name },
+            teams::Event::Resumed { name } => Event::TeamResumed { name },
+            teams::Event::DeletionRequested { name } => Event::TeamDeletionRequested { name },
             teams::Event::Assigned { object, team } => Event::Assigned {
                 object: object.to_string(),
                 team,

@@ -2,10 +2,12 @@
 
 mod convert;
 mod routes;
+mod terms;
 
 use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;
 use crate::server::problem::{Problem, codes};
+use crate::server::routes::Routes;
 use crate::subjects::{self, AffectedObjects, HistoryObject, Life, Subject, Team, named};
 use crate::wire::teams::Quota;
 use onward_statemachine::deployments::apps::Name;
@@ -16,7 +18,9 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 
-pub(crate) use routes::routes;
+pub(crate) fn routes(routes: Routes) -> Routes {
+    terms::routes(routes::routes(routes))
+}
 
 codes!(teams::Refusal {
     /// A team name, object name or domain is invalid.
@@ -49,13 +53,24 @@ codes!(teams::Refusal {
     DomainNotAllowed => 403 "team_domain_not_allowed",
     /// A notification channel still belongs to the team.
     HasChannel => 409 "team_has_channel",
+    /// A suspended team gets no new previews.
+    Suspended => 409 "team_suspended",
+    /// A team cannot be resumed after its end date.
+    Ended => 409 "team_ended",
+    /// The team is no longer being deleted.
+    NotDeleting => 409 "team_not_deleting",
 });
 
 impl AffectedObjects for Event {
     fn affected_objects(&self, found: &mut BTreeSet<Subject>) {
         found.insert(match self {
-            Event::Set { name, .. } | Event::Deleted { name } => Subject::Team(Team(name.clone())),
-            Event::DefaultsSet { .. } => Subject::Settings(subjects::Settings),
+            Event::Set { name, .. }
+            | Event::Deleted { name }
+            | Event::TermsSet { name, .. }
+            | Event::Suspended { name, .. }
+            | Event::Resumed { name }
+            | Event::DeletionRequested { name } => Subject::Team(Team(name.clone())),
+            Event::DefaultsSet { .. } | Event::PolicySet { .. } => Subject::Settings(subjects::Settings),
             Event::Shared { app, .. } => Subject::App(app.clone()),
             Event::Assigned { object, .. } => {
                 let name = object.name.clone();
@@ -82,7 +97,10 @@ impl HistoryObject for Team {
         (Kind::Team, self.0.as_bytes().into())
     }
     fn is_affected_by(&self, event: &Logged) -> bool {
-        matches!(event, Logged::Teams(Event::Set { name, .. } | Event::Deleted { name }) if *name == self.0)
+        let Logged::Teams(event) = event else { return false };
+        let mut affected = BTreeSet::new();
+        event.affected_objects(&mut affected);
+        affected.contains(&Subject::Team(self.clone()))
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(teams::get(view, &self.0)?.map(|team| subjects::whole(team.created, team.modified)))

@@ -82,8 +82,15 @@ fn described(
             }
         };
         let own = summary::abridged(alarms.iter().filter(concerns_team).cloned().collect());
+        let (terms, suspension) = (teams::terms(view, &name)?, teams::suspension(view, &name)?);
+        let mut quota = teams::quota_of(view, &name)?;
+        quota.processes.get_or_insert(teams::PROCESSES_DEFAULT);
         let mut team = Team {
-            effective_quota: teams::quota_of(view, &name)?.convert(),
+            effective_quota: quota.convert(),
+            effective_disk_mib: terms.disk_mib.or(teams::policy(view)?.disk_mib),
+            terms: terms.convert(),
+            suspended: suspension.is_some(),
+            deleting: suspension.is_some_and(|it| it.deletion.is_some()),
             name,
             quota: row.quota.convert(),
             usage,
@@ -160,7 +167,7 @@ async fn get(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> 
         .answer()
 }
 
-async fn propose(app: App, call: Call, command: Command) -> Answer {
+pub(super) async fn propose(app: App, call: Call, command: Command) -> Answer {
     app.propose(call, AnyCommand::Teams(command)).await?.answer()
 }
 
@@ -190,6 +197,7 @@ async fn defaults(app: App, Params(read): Params<Read>) -> Answer {
     let found = app.read(read.fresh, |view| {
         Ok(Defaults {
             quota: teams::defaults(view)?.convert(),
+            policy: teams::policy(view)?.convert(),
         })
     });
     found.await?.answer()

@@ -151,6 +151,10 @@ impl Acceptor {
                 let site = read_site(&self.context, &self.keys, &config);
                 // This server's ingress trusts the same key as those of the agents.
                 self.deployments.host.ingress.trust(site.visitors.clone());
+                self.deployments
+                    .host
+                    .team_policy
+                    .set(reader.read(onward_runner::TeamPolicy::read));
                 if site != *self.site.get() {
                     self.site.set(site);
                     self.changes.send_replace(());

@@ -159,6 +159,7 @@ impl Permissions {
         match report {
             // Their commands name the reporting node, which the state machine checks.
             Report::Offer(..)
+            | Report::Disk { .. }
             | Report::StepDone { .. }
             | Report::StepFailed { .. }
             | Report::BuildHandedBack { .. }

@@ -113,7 +113,8 @@ pub(crate) fn read_site(context: &NodeContext, keys: &KeyRing, config: &Config) 
         Ok(Site {
             servers: servers.collect(),
             cas: keys.member_cas(),
-            settings: serde_json::to_string(&config.shared()).expect("settings are maps with text keys"),
+            settings: serde_json::to_string(&config.shared(onward_runner::TeamPolicy::read(view)?))
+                .expect("settings are maps with text keys"),
             ingress_port: port("ingress.port"),
             ingress_port_tls: port("ingress.port_tls"),
             requires_access: access::is_required(view)?,

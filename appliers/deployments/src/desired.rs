@@ -23,6 +23,8 @@ pub(crate) struct Desired {
 pub(crate) struct Nodes {
     /// Drained nodes, which are to run no apps.
     pub(crate) drained: BTreeSet<NodeId>,
+    /// The nodes whose disk is nearly full, which get replicas last.
+    pub(crate) full: BTreeSet<NodeId>,
     pub(crate) profiles: BTreeMap<NodeId, NodeProfile>,
     pub(crate) capacities: BTreeMap<NodeId, Capacity>,
     pub(crate) agents: Arc<BTreeMap<NodeId, Agent>>,
@@ -64,6 +66,7 @@ impl Nodes {
     pub(crate) fn read(view: &dyn View) -> Result<Self, Fault> {
         Ok(Nodes {
             drained: nodes::drained(view)?.into_keys().collect(),
+            full: nodes::full(view)?,
             profiles: nodes::places(view)?,
             capacities: nodes::capacities(view)?,
             agents: Arc::new(agents::list(view)?),

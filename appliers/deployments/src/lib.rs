@@ -22,6 +22,7 @@ mod scheduler;
 mod schedules;
 mod snapshot;
 mod state;
+mod teams;
 #[cfg(test)]
 mod testing;
 #[cfg(test)]
@@ -364,6 +365,7 @@ impl Deployments {
                     () = Box::pin(drive(addons, context.clone())) => {}
                     () = Box::pin(drive(expiry, context.clone())) => {}
                     () = Box::pin(drive(sizes, context.clone())) => {}
+                    () = Box::pin(drive(teams::TeamLifeCycle, context.clone())) => {}
                     () = Box::pin(drive(orphans, context.clone())) => {}
                     () = Box::pin(drive(post_deploy, context.clone())) => {}
                 }

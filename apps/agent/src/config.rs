@@ -67,6 +67,7 @@ impl Config {
             git,
             mut apps,
             zone,
+            ..
         } = site;
         ingress
             .listen

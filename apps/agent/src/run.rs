@@ -147,10 +147,11 @@ impl Agent {
         Err(onward_upgrade::Restart.into())
     }
 
-    fn settings(&self, site: &Site) -> anyhow::Result<onward_apphost::Config> {
-        let shared = serde_json::from_str(&site.settings)
+    fn settings(&self, site: &Site) -> anyhow::Result<(onward_apphost::Config, onward_runner::TeamPolicy)> {
+        let shared: SharedSettings = serde_json::from_str(&site.settings)
             .context("cannot read the site's settings; upgrade this agent to the servers' release")?;
-        Ok(self.config.with_site(shared, self.address))
+        let teams = shared.teams.clone();
+        Ok((self.config.with_site(shared, self.address), teams))
     }
 
     async fn serve(
@@ -194,10 +195,11 @@ impl Agent {
             requires_access: Box::new(move || state.get().site.requires_access),
             offline: Some(offline),
         };
-        let settings = self.settings(&connection.state.get().site)?;
+        let (settings, teams) = self.settings(&connection.state.get().site)?;
         let host = Arc::new(
             AppHost::new(&settings, dependencies).context("cannot prepare the directories for apps")?,
         );
+        host.team_policy.set(teams);
         connection.meter.get_or_init(|| host.ingress.reach().meter);
         let listeners = [Listener::default(), Listener::default()];
         let certificates = Arc::new(AgentCertificates::new(Arc::clone(connection))?);
@@ -266,7 +268,8 @@ impl Agent {
             let mut alarms = Vec::new();
             host.ingress.trust(site.visitors.clone());
             match self.settings(site) {
-                Ok(settings) => {
+                Ok((settings, teams)) => {
+                    host.team_policy.set(teams);
                     host.configure(&settings, credentials(&self.connection, &settings.git));
                     self.connection.timing.set(Timing::new(settings.lost_after()));
                 }

@@ -2,6 +2,7 @@
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use onward_access::Networks;
+use onward_runner::TeamPolicy;
 use onward_runner_host::gpus;
 use onward_runner_host::limits::AppLimits;
 use onward_runner_host::processes::memory_total_bytes;
@@ -126,6 +127,9 @@ pub struct Apps {
     /// The maximum number of processes of each replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pids_max: Option<u32>,
+    /// The free space below which a node stops the apps that fill its disk, in MiB.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub disk_reserve_mib: Option<u64>,
     /// The maximum size of the backups that one app retains, in MiB; half of `files.quota_mib` by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub backup_quota_mib: Option<u64>,
@@ -203,11 +207,14 @@ pub struct SharedSettings {
     pub git: Git,
     pub apps: Apps,
     pub zone: String,
+    #[serde(default)]
+    pub teams: TeamPolicy,
 }
 
 impl Config {
-    pub fn shared(&self) -> SharedSettings {
+    pub fn shared(&self, teams: TeamPolicy) -> SharedSettings {
         let mut shared = SharedSettings {
+            teams,
             ingress: self.ingress.clone(),
             git: self.git.clone(),
             apps: self.apps.clone(),
@@ -425,6 +432,7 @@ impl Config {
         onward_runner::Settings {
             builds_kept: self.apps.builds_kept.unwrap_or(BUILDS_KEPT) as usize,
             limits: self.app_limits(),
+            disk_reserve_mib: self.apps.disk_reserve_mib,
             lost_after: self.lost_after(),
             builds: onward_runner::BuildSettings {
                 base_images: self.apps.base_images.clone(),

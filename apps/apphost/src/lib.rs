@@ -8,6 +8,7 @@
 
 pub mod config;
 mod local_apps;
+mod network;
 mod remote;
 mod request_logs;
 
@@ -16,8 +17,9 @@ pub use remote::RemoteRunners;
 
 use config::DriverKind;
 use local_apps::LocalApps;
+use network::{Firewall, TeamNetwork};
 use onward_node::{Apps, Files, Listener, Live, Members, Tasks};
-use onward_runner::{Link, LocalIngress, Offline, Runner, Settings, instances_directory};
+use onward_runner::{Link, LocalIngress, Offline, Runner, Settings, TeamPolicy, instances_directory};
 use onward_runner_builds::Images;
 use onward_runner_drivers::container::{ContainerDriver, Engine};
 use onward_runner_drivers::process::ProcessDriver;
@@ -75,6 +77,8 @@ pub struct AppHost {
     /// The data directories of apps.
     pub store: Store,
     pub remote: RemoteRunners,
+    pub team_policy: Live<TeamPolicy>,
+    network: Arc<TeamNetwork>,
     cluster: Uuid,
     directory: PathBuf,
     local: Arc<LocalApps>,
@@ -122,6 +126,10 @@ impl AppHost {
         let proxy = reach.through(dependencies.tunnels);
         let ingress = Ingress::new(config.ingress_settings(), reach);
         let settings = Live::new(config.runner_settings());
+        let (team_policy, uids) = (
+            Live::default(),
+            config.apps.team_uids().map_err(io::Error::other)?,
+        );
         let runner = Arc::new(Runner::new(
             onward_runner::Config {
                 cluster,
@@ -133,16 +141,18 @@ impl AppHost {
                 capacity: config.apps.capacity(),
             },
             onward_runner::Dependencies {
-                link: dependencies.link,
+                link: Arc::clone(&dependencies.link),
                 settings: settings.clone(),
                 drivers: Arc::new(drivers),
                 git: Arc::clone(&git),
                 ingress: Arc::new(HostIngress(ingress.clone())),
                 images,
-                users,
+                users: users.clone(),
+                team_policy: team_policy.clone(),
                 teams: TeamUsers::new(
-                    config.apps.team_uids().map_err(io::Error::other)?,
+                    uids.clone(),
                     directory.clone(),
+                    store.directory().to_owned(),
                     Cgroups::new(cluster),
                 ),
                 store: store.clone(),
@@ -152,8 +162,25 @@ impl AppHost {
                 kubernetes: None,
             },
         ));
-        let data_usage = onward_runner::DataUsage::new(Arc::clone(&dependencies.peers), node, store.clone());
+        let data_usage = onward_runner::DataUsage::new(
+            Arc::clone(&dependencies.peers),
+            node,
+            store.clone(),
+            runner.disks(),
+        );
         Ok(AppHost {
+            network: Arc::new(TeamNetwork {
+                link: dependencies.link,
+                routes: ingress.reach().routes(),
+                policy: team_policy.clone(),
+                users,
+                uids,
+                private: runner.private_address(),
+                networks: containers.gateways(),
+                firewall: Firewall::of_node(&directory),
+                state: Default::default(),
+            }),
+            team_policy,
             remote: RemoteRunners {
                 exchange: runner.exchange(),
                 cluster,
@@ -213,6 +240,7 @@ impl AppHost {
             permitted: self.permitted.clone(),
             private: self.runner.private_address(),
             gateways: self.containers.gateways(),
+            callers: self.network.clone(),
             listening: self.local.published.clone(),
             errors: self.local.port_errors.clone(),
             cluster: self.cluster.to_string(),
@@ -222,11 +250,13 @@ impl AppHost {
         let addresses = [listener.address()].into_iter().chain(ingress.tls_listens());
         let serves = tasks.add_server("ingress", addresses.collect());
         let publishes = tasks.add("published ports", Vec::new());
+        let (network, isolates) = (Arc::clone(&self.network), tasks.add("team network", Vec::new()));
         async move {
             let background = async {
                 tokio::join!(
                     request_logs::write(&ingress, &directory),
-                    published.run(publishes)
+                    published.run(publishes),
+                    Box::pin(network.run(isolates)),
                 )
             };
             tokio::join!(
@@ -260,5 +290,11 @@ pub fn close(config: &Config) -> io::Result<()> {
 
 /// Stops every instance that a stopped node has left running. `data_dir` is the node's directory.
 pub async fn stop_instances(data_dir: &Path, grace: Duration) -> Result<(), DriverError> {
-    onward_runner_drivers::stop_all(&instances_directory(&config::folder(data_dir)), grace).await
+    let directory = config::folder(data_dir);
+    onward_runner_drivers::stop_all(&instances_directory(&directory), grace).await?;
+    if let Ok(directory) = std::path::absolute(directory) {
+        // A node that cannot run `nft` has no table.
+        let _ = Firewall::of_node(&directory).remove().await;
+    }
+    Ok(())
 }

@@ -1,7 +1,8 @@
 //! Serves the API's requests about the apps on this node, from the runner and the ingress.
 
 use onward_node::{
-    Address, AppFigures, Apps, BoxFuture, CallError, CommandEvent, Input, Live, RunningCommand, Stream,
+    Address, AppFigures, Apps, BoxFuture, CallError, CommandEvent, DiskReport, Input, Live, RunningCommand,
+    Stream,
 };
 use onward_runner::{DataUsage, Runner};
 use onward_runner_host::pipe::{Ends, pipe};
@@ -66,6 +67,10 @@ impl Apps for LocalApps {
 
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>> {
         Box::pin(self.data_usage.of(node, app))
+    }
+
+    fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>> {
+        Box::pin(self.data_usage.disks(node))
     }
 
     fn port_errors(&self, app: &Name) -> BTreeMap<u16, String> {

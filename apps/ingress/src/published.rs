@@ -37,13 +37,19 @@ pub struct Permitted {
     pub ports: Vec<RangeInclusive<u16>>,
 }
 
+/// Decides who may connect to private ports.
+pub trait Callers: Send + Sync {
+    fn admits(&self, app: &Name, local: SocketAddr, client: SocketAddr) -> bool;
+}
+
 /// The ports of this node.
 pub struct Published {
     pub permitted: Live<Permitted>,
     /// The address at which plain processes reach other apps.
     pub private: Ipv4Addr,
-    /// The networks of containers, each with the address of its gateway.
-    pub gateways: Live<Vec<Ipv4Net>>,
+    /// The network of each app's containers, with the address of its gateway.
+    pub gateways: Live<BTreeMap<Name, Ipv4Net>>,
+    pub callers: Arc<dyn Callers>,
     /// Where the published ports of each app listen.
     pub listening: Live<BTreeMap<Name, Vec<SocketAddr>>>,
     /// Why ports do not listen, by app and port.
@@ -100,7 +106,12 @@ impl Published {
             let (permitted, gateways) = (self.permitted.get(), self.gateways.get());
             let mut alarms = BTreeMap::new();
             let mut wanted = published(&declared, &permitted, &mut alarms);
-            let networks = [&[Ipv4Net::new_assert(self.private, 8)], &gateways[..]].concat();
+            let networks = Vec::from_iter(
+                gateways
+                    .values()
+                    .copied()
+                    .chain([Ipv4Net::new_assert(self.private, 8)]),
+            );
             add_private(&declared, &networks, &mut wanted);
             let count = open.len();
             open.retain(|address, open| wanted.get(address) == Some(&open.target));
@@ -188,6 +199,7 @@ impl Published {
             socket.listen(BACKLOG)?,
             target.clone(),
             self.reach.clone(),
+            Arc::clone(&self.callers),
             Arc::clone(places),
         );
         Ok(Some(Open {
@@ -303,7 +315,13 @@ fn within(network: IpNet, ingress: IpAddr) -> Vec<IpAddr> {
         .collect()
 }
 
-async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc<Semaphore>) {
+async fn accept(
+    listener: TcpListener,
+    target: Target,
+    reach: Reach,
+    callers: Arc<dyn Callers>,
+    places: Arc<Semaphore>,
+) {
     loop {
         let (mut client, from) = match listener.accept().await {
             Ok(accepted) => accepted,
@@ -318,6 +336,9 @@ async fn accept(listener: TcpListener, target: Target, reach: Reach, places: Arc
         let Some(target) = target.of_connection(local.ip(), from.ip()) else {
             continue;
         };
+        if target.clients.is_some() && !callers.admits(&target.app, local, from) {
+            continue;
+        }
         let place = Arc::clone(&places).acquire_owned().await;
         let (
             Target {

@@ -1,6 +1,7 @@
 //! The results of builds: found on this node, fetched from another node, or built.
 
 use crate::Settings;
+use crate::disk_guard::Writer;
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::failure::Failure;
@@ -150,7 +151,10 @@ impl Artifacts {
             log: &log,
             scratch: &self.scratch.directory,
         };
-        Ok(Artifact::Image(self.images.make(order).await?))
+        let (assignment, writers) = (self.sources.link.assignment(), &self.environment.writers);
+        let make = Box::pin(async { Ok(self.images.make(order).await?) });
+        let made = writers.build(assignment.team_name(code.app), Writer::ImageBuilds, make);
+        Ok(Artifact::Image(made.await?))
     }
 
     pub(crate) async fn make_tree(&self, code: Code<'_>, inputs: &Inputs) -> Result<PathBuf, Failure> {
@@ -233,9 +237,17 @@ impl Artifacts {
         let team = assignment
             .team(app)
             .map(|team| (team, cgroups.violations(&team.name)));
-        let made = self.builds.make(app, origin, inputs, &env, &user).await;
-        made.map_err(|error| {
-            let mut failure = Failure::from(error);
+        let name = assignment.team_name(app);
+        let make = Box::pin(async { Ok(self.builds.make(app, origin, inputs, &env, &user).await?) });
+        let made = self
+            .environment
+            .writers
+            .build(name, Writer::Builds(name.to_owned()), make)
+            .await;
+        if made.is_err() {
+            self.builds.discard_unfinished(inputs).await;
+        }
+        made.map_err(|mut failure| {
             if let Some((team, before)) = team {
                 for (_, message) in
                     team_limits::reached(&team.name, team.limits, before, cgroups.violations(&team.name))

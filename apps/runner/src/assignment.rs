@@ -146,8 +146,15 @@ pub enum DataTask {
     },
 }
 
+impl CatalogEntry {
+    /// Whether the apps of a team may connect to this one.
+    pub fn is_open_to(&self, team: &str) -> bool {
+        self.team == team || self.shared_with.contains(team)
+    }
+}
+
 impl Assignment {
-    pub(crate) fn team_name(&self, app: &Name) -> &str {
+    pub fn team_name(&self, app: &Name) -> &str {
         self.catalog.get(app).map_or(teams::DEFAULT, |entry| &entry.team)
     }
 

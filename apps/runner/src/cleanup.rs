@@ -79,6 +79,19 @@ impl Cleanup {
         for name in [CACHES, REQUESTS] {
             retain_apps(&self.directory.join(name), &retention.apps).await;
         }
+        let assignment = self.link.confirmed_assignment().await?;
+        let teams = assignment
+            .catalog
+            .values()
+            .filter_map(|entry| entry.isolation.as_ref());
+        let (teams, directory) = (
+            BTreeSet::from_iter(teams.map(|it| it.number)),
+            self.directory.clone(),
+        );
+        let remove =
+            move || onward_runner_host::private_tmp::remove_others(&directory, |it| teams.contains(&it));
+        // A failed removal is retried later.
+        let _ = tokio::task::spawn_blocking(remove).await;
         self.git.keep_only(&retention.repositories).await;
         self.disk_space.remove_builds(kept).await.map_err(|error| {
             CallError::Transient(format!("cannot remove unused images (will retry): {error}"))

@@ -52,7 +52,7 @@ impl Commands {
                 created,
             } => {
                 let id = InstanceId {
-                    app,
+                    app: app.clone(),
                     release,
                     ordinal,
                     created,
@@ -92,10 +92,11 @@ impl Commands {
             terminal: command.terminal,
             user,
         };
-        self.drivers.exec(exec).await.map_err(|error| match error {
+        let running = self.drivers.exec(exec).await.map_err(|error| match error {
             DriverError::Gone { .. } | DriverError::NoProcess => CallError::permanent(error),
             _ => CallError::transient(error),
-        })
+        })?;
+        Ok(self.environment.writers.command(&app, running))
     }
 
     /// A private copy of what a new instance of a release would have.
@@ -174,11 +175,28 @@ impl Commands {
         words: Vec<String>,
         output: &Path,
     ) -> Result<(), Failure> {
+        self.environment.writers.check_job(app)?;
         let (target, user) = self.standalone(app, number, spec, program).await?;
-        self.run(target, user, words, output).await
+        let running = self.start(target, user, words).await?;
+        finish(self.environment.writers.command(app, running), output).await
     }
 
-    /// Runs a command to its end, and appends what it prints to `output`.
+    async fn start(
+        &self,
+        target: ExecTarget,
+        user: User,
+        words: Vec<String>,
+    ) -> Result<RunningCommand, Failure> {
+        let exec = Exec {
+            target,
+            words,
+            terminal: None,
+            user,
+        };
+        self.drivers.exec(exec).await.map_err(Failure::transient)
+    }
+
+    /// Runs one of the node's own commands to its end, and appends what it prints to `output`.
     pub(crate) async fn run(
         &self,
         target: ExecTarget,
@@ -186,27 +204,24 @@ impl Commands {
         words: Vec<String>,
         output: &Path,
     ) -> Result<(), Failure> {
-        let exec = Exec {
-            target,
-            words,
-            terminal: None,
-            user,
-        };
-        let running = self.drivers.exec(exec).await.map_err(Failure::transient)?;
-        let _marking = Marking::start(output);
-        match keep(running, output).await {
-            0 => Ok(()),
-            status => {
-                let hint = if status == KILLED {
-                    ", which usually means that it exceeded a memory limit"
-                } else {
-                    ""
-                };
-                Err(Failure {
-                    reason: with_output(&format!("{}{hint}", exit(status)), output),
-                    permanent: true,
-                })
-            }
+        finish(self.start(target, user, words).await?, output).await
+    }
+}
+
+async fn finish(running: RunningCommand, output: &Path) -> Result<(), Failure> {
+    let _marking = Marking::start(output);
+    match keep(running, output).await {
+        0 => Ok(()),
+        status => {
+            let hint = if status == KILLED {
+                ", which usually means that it exceeded a memory limit"
+            } else {
+                ""
+            };
+            Err(Failure {
+                reason: with_output(&format!("{}{hint}", exit(status)), output),
+                permanent: true,
+            })
         }
     }
 }

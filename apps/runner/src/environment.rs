@@ -1,6 +1,7 @@
 //! The user and the environment variables of apps and builds.
 
 use crate::Link;
+use crate::disk_guard::Writers;
 use crate::failure::Failure;
 use crate::platform::Platform;
 use crate::private_names::{PrivateNames, name_of, variables_of};
@@ -33,6 +34,7 @@ pub(crate) struct Environment {
     pub(crate) platform: Arc<dyn Platform>,
     pub(crate) users: Users,
     pub(crate) teams: TeamUsers,
+    pub(crate) writers: Arc<Writers>,
     pub(crate) names: Arc<PrivateNames>,
 }
 

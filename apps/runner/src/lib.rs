@@ -17,6 +17,7 @@ mod cleanup;
 mod commands;
 mod data;
 mod detection;
+mod disk_guard;
 mod disk_space;
 mod environment;
 mod exposure;
@@ -40,6 +41,7 @@ mod sources;
 mod steps;
 mod stop;
 mod team_limits;
+mod team_policy;
 #[cfg(test)]
 mod tests;
 
@@ -62,3 +64,4 @@ pub use platform::{ImageRegistry, Kubernetes};
 pub use private_names::name_of as private_name;
 pub use report::{InstanceReport, Receipt, Report, StepId};
 pub use runner::{BuildSettings, Config, Dependencies, Runner, Settings, instances_directory};
+pub use team_policy::TeamPolicy;

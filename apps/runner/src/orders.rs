@@ -52,6 +52,7 @@ impl Orders {
         spec: &Spec,
         program: Program,
     ) -> Result<Order, Failure> {
+        self.environment.writers.check_replica(&id.app)?;
         let reader = format!("app/{}/{}/{}", id.app, id.release, id.ordinal);
         let (mut env, user) = self
             .environment
@@ -130,6 +131,7 @@ impl Orders {
                 "cannot restart {id}: the app's data directory is missing or empty"
             )));
         }
+        self.environment.writers.check_replica(&id.app)?;
         // A driver starts an instance only once. This also deletes the log, whose end is in `reason`.
         self.drivers.forget(id).await;
         self.drivers.start(order).await.map_err(CallError::transient)?;

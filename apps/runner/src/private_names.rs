@@ -50,9 +50,10 @@ impl PrivateNames {
         if !self.platform.isolates_apps() {
             return Vec::new();
         }
-        let known = assignment.catalog.iter().filter(|(app, entry)| {
-            (entry.team == team || entry.shared_with.contains(team)) && name_of(app) != self.zone
-        });
+        let known = assignment
+            .catalog
+            .iter()
+            .filter(|(app, entry)| entry.is_open_to(team) && name_of(app) != self.zone);
         known
             .filter_map(|(app, entry)| Some((app.clone(), entry.private_port?)))
             .collect()

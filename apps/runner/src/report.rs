@@ -160,6 +160,10 @@ pub enum Report {
         batch: WalBatch,
         size: u64,
     },
+    /// Whether a disk that apps use is nearly full. From feature level 12 on.
+    Disk {
+        is_full: bool,
+    },
 }
 
 /// A report of which a node may have many at a time, and sends them in batches.

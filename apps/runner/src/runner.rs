@@ -6,6 +6,7 @@ use crate::cleanup::Cleanup;
 use crate::commands::Commands;
 use crate::data::AppData;
 use crate::detection::Detector;
+use crate::disk_guard::{DiskGuard, Writers};
 use crate::disk_space::DiskSpace;
 use crate::environment::Environment;
 use crate::jobs::Jobs;
@@ -21,8 +22,8 @@ use crate::scratch::Scratch;
 use crate::sources::Sources;
 use crate::steps::{Checker, Explainer, Releaser, STARTING_MAX, Starter, Steps};
 use crate::stop::Stopper;
-use crate::{AssignedRelease, Batcher, InstanceReport, Kubernetes, Link, LocalIngress, Report};
-use onward_node::{AppCommand, CallError, Files, Live, Logs, Members, RunningCommand, Tasks};
+use crate::{AssignedRelease, Batcher, InstanceReport, Kubernetes, Link, LocalIngress, Report, TeamPolicy};
+use onward_node::{AppCommand, CallError, DiskReport, Files, Live, Logs, Members, RunningCommand, Tasks};
 use onward_runner_builds::{Builds, Exchange, Images, Runtimes};
 use onward_runner_drivers::Registry;
 use onward_runner_git::Git;
@@ -64,6 +65,8 @@ pub struct Settings {
     /// How many builds of each app are retained.
     pub builds_kept: usize,
     pub limits: AppLimits,
+    /// The free space below which writers are stopped, if it is configured.
+    pub disk_reserve_mib: Option<u64>,
     /// How long a node may be unresponsive before it counts as lost. A lease lasts half as long.
     pub lost_after: Duration,
     pub builds: BuildSettings,
@@ -92,6 +95,7 @@ pub struct Dependencies {
     pub images: Images,
     pub users: Users,
     pub teams: TeamUsers,
+    pub team_policy: Live<TeamPolicy>,
     /// The data directories of apps.
     pub store: Store,
     pub ingress: Arc<dyn LocalIngress>,
@@ -112,6 +116,7 @@ pub struct Runner {
     leases: Arc<Leases>,
     monitor: Monitor,
     cleanup: Cleanup,
+    disk_guard: DiskGuard,
     artifacts: Arc<Artifacts>,
     commands: Arc<Commands>,
     logs: Arc<LocalLogs>,
@@ -128,6 +133,7 @@ impl Runner {
             images,
             users,
             teams,
+            team_policy,
             store,
             ingress,
             files,
@@ -155,7 +161,22 @@ impl Runner {
             &config.zone,
             platform.clone(),
         ));
+        let writers = Arc::new(Writers::default());
+        let disk_guard = DiskGuard {
+            link: link.clone(),
+            drivers: drivers.clone(),
+            images: images.clone(),
+            store: store.clone(),
+            directory: directory.clone(),
+            is_server: offline.is_none(),
+            first_uid: *teams.uids.start(),
+            settings: settings.clone(),
+            policy: team_policy,
+            writers: writers.clone(),
+            report: Live::default(),
+        };
         let environment = Arc::new(Environment {
+            writers,
             link: link.clone(),
             names: names.clone(),
             platform: platform.clone(),
@@ -330,6 +351,7 @@ impl Runner {
                 builds,
                 directory,
             }),
+            disk_guard,
             drivers,
             reconciler,
             leases,
@@ -346,7 +368,13 @@ impl Runner {
             let _ = tokio::task::spawn_blocking(move || store.remove_leftovers()).await;
             tokio::join!(self.reconciler.run(tasks), self.reconciler.data.run(tasks))
         };
+        let guard_disks = async {
+            if self.monitor.platform.has_directories() {
+                self.disk_guard.run(tasks).await;
+            }
+        };
         tokio::join!(
+            Box::pin(guard_disks),
             Box::pin(self.drivers.run()),
             Box::pin(reconcile),
             Box::pin(self.reconciler.backups.run_archiver(tasks)),
@@ -374,6 +402,10 @@ impl Runner {
     /// See [`Builds::adopt_logs`].
     pub fn adopt_build_logs(&self, builds: &[(Name, Inputs)]) {
         self.artifacts.builds.adopt_logs(builds);
+    }
+
+    pub fn disks(&self) -> Live<DiskReport> {
+        self.disk_guard.report.clone()
     }
 
     pub fn exchange(&self) -> Exchange {

@@ -261,6 +261,7 @@ impl Fixture {
             link: host.clone(),
             settings: Live::new(Settings {
                 builds_kept: 1,
+                disk_reserve_mib: None,
                 limits: AppLimits {
                     memory_mib: None,
                     pids: 100,
@@ -274,7 +275,13 @@ impl Fixture {
             git: Arc::new(Git::new(directory.join("git"))),
             images: Images::new(Engine::none(), cluster),
             users: Users::new(None, directory.clone(), || false),
-            teams: TeamUsers::new(1..=1, directory.clone(), Cgroups::new(cluster)),
+            teams: TeamUsers::new(
+                1..=1,
+                directory.clone(),
+                store.directory().to_owned(),
+                Cgroups::new(cluster),
+            ),
+            team_policy: Live::default(),
             store,
             ingress: host.clone(),
             files: host.clone(),

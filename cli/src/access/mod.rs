@@ -7,4 +7,5 @@ pub(crate) mod role;
 pub(crate) mod secret;
 mod sso;
 pub(crate) mod team;
+mod team_life_cycle;
 pub(crate) mod token;

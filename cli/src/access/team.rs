@@ -1,8 +1,12 @@
 //! `onward team`: teams, their quotas and what they own.
 
-use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, commands, examples, printable};
+use super::team_life_cycle::{self as life_cycle, Delete, end_date};
+use crate::shell::{
+    Cell, Details, Failure, Result, Session, Table, Tone, commands, exact, examples, printable, size,
+};
 use clap::{Args, ValueEnum};
-use onward_api_client::wire::teams::{Quota, Team};
+use onward_api_client::wire::Time;
+use onward_api_client::wire::teams::{Quota, Team, Terms};
 use std::collections::BTreeSet;
 
 commands! {
@@ -24,8 +28,8 @@ commands! {
         #[command(after_help = examples!["team set physics --replicas 20 --memory 8192", "team set physics --unset memory"])]
         Set(Change) => set,
         /// Show or change the quota of teams that do not set their own
-        #[command(after_help = examples!["team defaults", "team defaults --apps 5 --storage 1024"])]
-        Defaults(Limits) => defaults,
+        #[command(after_help = examples!["team defaults", "team defaults --apps 5 --disk 2048", "team defaults --isolate-network true"])]
+        Defaults(Defaults) => defaults,
         /// Move apps, secrets and files to a team, or reserve free names for it
         ///
         /// An app takes its environments, previews and add-ons with it, but not its secrets or its uploaded archive.
@@ -37,27 +41,27 @@ commands! {
         /// Stop sharing an app with a team
         #[command(after_help = examples!["team unshare db --with chemistry"])]
         Unshare(Share) => unshare,
-        /// Delete a team that has no objects and no tokens
-        #[command(visible_alias = "rm", alias = "remove", after_help = examples!["team delete physics"])]
-        Delete(Delete) => delete,
+        /// Stop a team's apps and reject its tokens, but keep its data
+        #[command(after_help = examples!["team suspend physics"])]
+        Suspend(Named) => life_cycle::suspend,
+        /// End a team's suspension, and start the apps that were running
+        #[command(after_help = examples!["team resume physics"])]
+        Resume(Named) => life_cycle::resume,
+        /// Delete an empty team, or with --purge a team and everything that it owns
+        #[command(visible_alias = "rm", alias = "remove", after_help = examples![
+            "team delete physics",
+            "team delete physics --purge --plan",
+            "team delete physics --purge",
+        ])]
+        Delete(Delete) => life_cycle::delete,
     }
 }
 
-/// Arguments of `team delete`.
-#[derive(Debug, Args)]
-pub struct Delete {
-    /// The name of the team
-    name: String,
-    /// Skip the confirmation prompt
-    #[arg(short, long)]
-    yes: bool,
-}
-
-/// Arguments of `team get`.
+/// Arguments of the commands that only name a team.
 #[derive(Debug, Args)]
 pub struct Named {
     /// The name of the team
-    name: String,
+    pub(super) name: String,
 }
 
 /// Arguments of `team create` and `team set`.
@@ -67,6 +71,19 @@ pub struct Change {
     name: String,
     #[command(flatten)]
     limits: Limits,
+    /// Suspend the team at the end of this day (UTC), such as 2027-07-31, or at an RFC 3339 time
+    #[arg(long, value_name = "DATE", value_parser = end_date)]
+    ends: Option<Time>,
+}
+
+/// Arguments of `team defaults`.
+#[derive(Debug, Args)]
+pub struct Defaults {
+    #[command(flatten)]
+    limits: Limits,
+    /// Whether connections between teams are refused; if false, they raise alarms
+    #[arg(long, value_name = "BOOL")]
+    isolate_network: Option<bool>,
 }
 
 /// Changes to a quota.
@@ -87,6 +104,9 @@ pub struct Limits {
     /// The maximum size of all files, repositories and backups, in MiB
     #[arg(long, value_name = "MIB")]
     storage: Option<u64>,
+    /// The maximum size of all data, builds, caches, logs and temporary files on each node, in MiB
+    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..))]
+    disk: Option<u64>,
     /// The maximum number of processes and threads outside containers, on each machine
     #[arg(long, value_name = "COUNT")]
     processes: Option<u64>,
@@ -108,6 +128,8 @@ enum Limit {
     Memory,
     Cpus,
     Storage,
+    Disk,
+    Ends,
     Processes,
     Domains,
     ContainersOnly,
@@ -143,9 +165,21 @@ fn milli_cores(text: &str) -> std::result::Result<u64, String> {
 }
 
 impl Limits {
+    fn disk_mib(&self, present: Option<u64>) -> Option<u64> {
+        self.disk
+            .or(present.filter(|_| !self.unset.contains(&Limit::Disk)))
+    }
+
+    fn terms(&self, ends: Option<Time>, mut terms: Terms) -> Terms {
+        terms.disk_mib = self.disk_mib(terms.disk_mib);
+        terms.ends_at = ends.or(terms.ends_at.filter(|_| !self.unset.contains(&Limit::Ends)));
+        terms
+    }
+
     fn applied_to(self, mut quota: Quota) -> Quota {
         for limit in self.unset {
             match limit {
+                Limit::Disk | Limit::Ends => {}
                 Limit::Apps => quota.apps = None,
                 Limit::Replicas => quota.replicas = None,
                 Limit::Memory => quota.memory_mib = None,
@@ -171,48 +205,106 @@ impl Limits {
     }
 }
 
-async fn create(session: &mut Session<'_>, Change { name, limits }: Change) -> Result {
+async fn create(session: &mut Session<'_>, Change { name, limits, ends }: Change) -> Result {
+    let terms = limits.terms(ends, Terms::default());
     let quota = limits.applied_to(Quota::default());
-    let done = session.client.team_set(&name, &quota, Some(0)).await?;
+    let mut done = session.client.team_set(&name, &quota, Some(0)).await?;
+    if terms != Terms::default() {
+        done = session
+            .client
+            .team_set_terms(&name, &terms)
+            .await
+            .inspect_err(|_| {
+                session.output.message(&format!(
+                    "created team `{name}`, but without its disk quota and end date"
+                ));
+            })?;
+    }
     session.output.done(&done, |_| {
         format!("created team `{name}`; add a member with `onward token create NAME --team {name}`")
     })
 }
 
-async fn set(session: &mut Session<'_>, Change { name, limits }: Change) -> Result {
-    if limits == Limits::default() {
+async fn set(session: &mut Session<'_>, Change { name, limits, ends }: Change) -> Result {
+    if limits == Limits::default() && ends.is_none() {
         return Err(Failure::usage("nothing to change; see `onward team set --help`"));
     }
     let team = session.client.team_get(&name).await?.value;
+    let terms = limits.terms(ends, team.terms.clone());
     let quota = limits.applied_to(team.quota);
-    let done = session
+    let mut done = session
         .client
         .team_set(&name, &quota, Some(team.modified))
         .await?;
+    if terms != team.terms {
+        done = session.client.team_set_terms(&name, &terms).await?;
+    }
+    if team.suspended {
+        session.output.message(&format!(
+            "note: the team is suspended until you run `onward team resume {name}`"
+        ));
+    }
     session.output.done(&done, |done| {
         format!("saved the quota of team `{name}` at revision {}", done.revision)
     })
 }
 
-async fn defaults(session: &mut Session<'_>, limits: Limits) -> Result {
+async fn defaults(
+    session: &mut Session<'_>,
+    Defaults {
+        limits,
+        isolate_network,
+    }: Defaults,
+) -> Result {
     let defaults = session.client.team_defaults().await?;
-    if limits == Limits::default() {
+    let mut policy = defaults.value.policy.clone();
+    if limits == Limits::default() && isolate_network.is_none() {
         return session.output.show(&defaults, |defaults| {
             let quota = &defaults.value.quota;
             let amounts = amounts(quota).into_iter();
             let details = amounts.fold(Details::default(), |details, (name, limit, show)| {
                 details.field(name, limit.map_or("unlimited".to_owned(), show))
             });
-            with_restrictions(details, quota)
+            let network = match policy.isolate_network {
+                Some(true) => "isolated",
+                _ => "not isolated; connections between teams raise alarms",
+            };
+            with_restrictions(details.field("disk", disk_quota(policy.disk_mib)), quota)
+                .field("network", network)
         });
     }
-    let done = session
+    if limits.unset.contains(&Limit::Ends) {
+        return Err(Failure::usage(
+            "there is no default end date; use `onward team set TEAM --unset ends`",
+        ));
+    }
+    policy.disk_mib = limits.disk_mib(policy.disk_mib);
+    policy.isolate_network = isolate_network.or(policy.isolate_network);
+    let mut done = session
         .client
         .team_set_defaults(&limits.applied_to(defaults.value.quota))
         .await?;
+    if policy != defaults.value.policy {
+        done = session.client.team_set_policy(&policy).await?;
+    }
     session.output.done(&done, |done| {
-        format!("saved the default quota at revision {}", done.revision)
+        format!("saved the defaults at revision {}", done.revision)
     })
+}
+
+fn disk_quota(mib: Option<u64>) -> String {
+    mib.map_or("unlimited".to_owned(), |mib| {
+        format!("{mib} MiB per node, enforced by scans")
+    })
+}
+
+fn state(team: &Team) -> Cell {
+    match team.terms.ends_at {
+        _ if team.deleting => Cell::toned("deleting", Tone::Fair),
+        _ if team.suspended => Cell::toned("suspended", Tone::Fair),
+        Some(end) => Cell::from(format!("active until {}", exact(end))),
+        None => Cell::from("active"),
+    }
 }
 
 /// The name of a limit, its value, and the function that formats an amount.
@@ -266,7 +358,7 @@ fn with_restrictions(details: Details, quota: &Quota) -> Details {
     };
     let processes = quota
         .processes
-        .map_or("unlimited".to_owned(), |count| format!("{count} per machine"));
+        .map_or("default".to_owned(), |count| format!("{count} per machine"));
     details
         .field("processes", processes)
         .field("domains", domains)
@@ -275,12 +367,13 @@ fn with_restrictions(details: Details, quota: &Quota) -> Details {
 
 fn table(teams: &[Team]) -> Table {
     let mut table = Table::new(
-        &["NAME", "APPS", "REPLICAS", "MEMORY", "CPUS", "STORAGE"],
+        &["NAME", "APPS", "REPLICAS", "MEMORY", "CPUS", "STORAGE", "STATE"],
         &["OBJECTS"],
     );
     for team in teams {
         let mut row = vec![Cell::from(&team.name)];
         row.extend(usage(team).map(|(_, cell)| cell));
+        row.push(state(team));
         row.push(Cell::from(team.objects.join(",")));
         table.push(row);
     }
@@ -321,10 +414,26 @@ pub(crate) async fn status(session: &mut Session<'_>) -> Result {
 
 async fn get(session: &mut Session<'_>, Named { name }: Named) -> Result {
     let team = session.client.team_get(&name).await?;
+    let mut on_nodes = Vec::new();
+    if team.value.effective_disk_mib.is_some() && !session.output.structured() {
+        let usage = session.client.team_disk_usage(&name).await.into_iter();
+        for (node, bytes) in usage.flat_map(|usage| usage.value.bytes_by_node) {
+            on_nodes.push(format!(
+                "{} on node {node}",
+                bytes.map_or("unknown".to_owned(), size)
+            ));
+        }
+    }
     session.output.show(&team, |team| {
         let team = &team.value;
-        let details = Details::default().field("name", &team.name);
+        let details = Details::default()
+            .field("name", &team.name)
+            .field("state", state(team));
         let details = usage(team).fold(details, |details, (name, cell)| details.field(name, cell));
+        let details = details.field("disk", disk_quota(team.effective_disk_mib));
+        let details = on_nodes
+            .iter()
+            .fold(details, |details, text| details.field("disk used", text));
         let shares = team
             .shares
             .iter()
@@ -366,13 +475,5 @@ async fn unshare(session: &mut Session<'_>, Share { app, with }: Share) -> Resul
     let done = session.client.app_share(&app, &with, false).await?;
     session.output.done(&done, |_| {
         format!("app `{app}` is no longer shared with team `{with}`")
-    })
-}
-
-async fn delete(session: &mut Session<'_>, Delete { name, yes }: Delete) -> Result {
-    session.output.confirm(&format!("delete team `{name}`"), yes)?;
-    let done = session.client.team_delete(&name).await?;
-    session.output.done(&done, |done| {
-        format!("deleted team `{name}` at revision {}", done.revision)
     })
 }

@@ -17,6 +17,7 @@ commands! {
         #[command(after_help = examples![
             "token create ann --role admin",
             "token create bo --team physics",
+            "token create shop-ci --team physics --app shop --expires 90d",
             "token create ci --role developer --expires 90d > token",
         ])]
         Create(Create) => create,
@@ -34,6 +35,7 @@ commands! {
             "token revoke ci",
             "token revoke ci --yes",
             "token revoke ann --descendants   also revoke the tokens that ann created",
+            "token revoke ann --person        end all access that stems from that person",
         ])]
         Revoke(Revoke) => revoke,
     }
@@ -55,7 +57,10 @@ pub struct Create {
     /// Make the token a member of this team, which needs no role; may be repeated
     #[arg(long = "team", value_name = "TEAM", value_delimiter = ',')]
     teams: Vec<String>,
-    /// How long the token is valid, such as 12h or 90d. By default, the token never expires. Only
+    /// Limit the token to this app of the team, with its environments, previews and add-ons
+    #[arg(long, value_name = "APP", requires = "teams", conflicts_with = "roles")]
+    app: Option<String>,
+    /// How long the token is valid, such as 12h or 90d; required for members. By default, the token never expires. Only
     /// administrators can create a token that outlives their own
     #[arg(long, value_name = "TIME", value_parser = duration)]
     expires: Option<Duration>,
@@ -76,6 +81,9 @@ pub struct Revoke {
     /// Also revoke the tokens that this token created, directly or through other tokens
     #[arg(long)]
     descendants: bool,
+    /// Also revoke all sessions of the same person, and all tokens that stem from them
+    #[arg(long, conflicts_with = "descendants")]
+    person: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -86,9 +94,11 @@ async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
         name,
         mut roles,
         teams,
+        app,
         expires,
     } = arguments;
-    roles.extend(teams.iter().map(|team| format!("team:{team}")));
+    let app = app.map(|app| format!("/{app}")).unwrap_or_default();
+    roles.extend(teams.iter().map(|team| format!("team:{team}{app}")));
     let secret = new_secret();
     let expires = match expires {
         Some(after) => {
@@ -185,11 +195,14 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
     let Revoke {
         name,
         descendants,
+        person,
         yes,
     } = arguments;
     let mut question = format!("revoke token `{name}`");
-    // The caller may lack the permission to read what it may revoke.
-    if !yes
+    if person {
+        question.push_str(", and all sessions and tokens that stem from the same person");
+    } else if !yes
+        // The caller may lack the permission to read what it may revoke.
         && let Ok(found) = session.client.token_dependents(&name).await
         && !found.value.descendants.is_empty()
     {
@@ -204,7 +217,11 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         question.push_str(" and its descendants");
     }
     session.output.confirm(&question, yes)?;
-    let done = session.client.token_revoke_with(&name, descendants).await?;
+    let done = if person {
+        session.client.token_revoke_person(&name).await?
+    } else {
+        session.client.token_revoke_with(&name, descendants).await?
+    };
     session.output.done(&done, |done| {
         let mut lines = vec![format!("revoked token `{name}` at revision {}", done.revision)];
         for invitation in &done.value.invitations {
@@ -212,7 +229,9 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         }
         let names = done.value.descendants.join(", ");
         if !names.is_empty() {
-            lines.push(if descendants {
+            lines.push(if person {
+format!("also revoked: {names}")
+} else if descendants {
                 format!("revoked its descendants: {names}")
             } else {
                 format!(

@@ -122,6 +122,16 @@ fn lines(summary: &Summary, now: Time, wide: bool) -> Vec<Line> {
     {
         *shown = line("certificates", count(alarms as u64, "alarm"), "onward https list");
     }
+    if let Some(shown) = lines
+        .iter_mut()
+        .find(|line| line.topic == "disks" && !summary.full_nodes.is_empty())
+    {
+        let state = format!(
+            "nearly full on {}",
+            count(summary.full_nodes.len() as u64, "node")
+        );
+        *shown = line("disks", state, "onward node disks");
+    }
     if !summary.agents.is_empty() {
         let states = summary.agents.iter().rev().filter(|(_, number)| **number > 0);
         let states = Vec::from_iter(states.map(|(state, number)| format!("{number} {state}")));
@@ -160,7 +170,7 @@ fn table(summary: &Summary, mut lines: Vec<Line>) -> Table {
         .flat_map(|servers| &servers.members)
         .any(|member| member.disk.is_some_and(|disk| disk.nearly_full));
     let is_bad = |line: &Line| match line.topic {
-        "disks" => is_disk_full,
+        "disks" => is_disk_full || !summary.full_nodes.is_empty(),
         topic => summary.alarms.iter().any(|alarm| alarm.topic == topic),
     };
     // Those with alarms come first, in the order of these.

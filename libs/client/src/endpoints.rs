@@ -44,6 +44,12 @@ declare! {
     TEAM_SET = PUT "/v1/teams/{team}";
     TEAM_DELETE = DELETE "/v1/teams/{team}";
     TEAM_ASSIGN = POST "/v1/teams/{team}/objects";
+    TEAM_TERMS_SET = PUT "/v1/teams/{team}/terms";
+    TEAM_DISK_USAGE = GET "/v1/teams/{team}/disk-usage";
+    TEAM_SUSPEND = PUT "/v1/teams/{team}/suspension";
+    TEAM_RESUME = DELETE "/v1/teams/{team}/suspension";
+    TEAM_PURGE = POST "/v1/teams/{team}/purge";
+    TEAM_POLICY_SET = PUT "/v1/team-policy";
     TEAM_DEFAULTS_GET = GET "/v1/team-defaults";
     TEAM_DEFAULTS_SET = PUT "/v1/team-defaults";
     APP_SHARE = PUT "/v1/apps/{app}/shares/{team}";
@@ -171,6 +177,7 @@ declare! {
     APP_OUTPUT = GET "/v1/apps/{app}/output";
 
     NODE_LIST = GET "/v1/nodes";
+    NODE_DISKS = GET "/v1/nodes/{node}/disks";
     NODE_DRAIN = PUT "/v1/nodes/{node}/drain";
     NODE_RESUME = DELETE "/v1/nodes/{node}/drain";
     NODE_LABEL = POST "/v1/nodes/{node}/labels";

@@ -78,6 +78,52 @@ alarms! {
         }
     }
 
+    /// A file system that apps use has reached its reserve of space or inodes.
+    DiskNearlyFull { directory: String, free_mib: u64, free_inodes: Option<u64> }
+    ("app_disk", "apps", Critical, "disk-space.md#a-disk-is-nearly-full") {
+        let inodes = free_inodes.map(|count| format!(" and {count} inodes")).unwrap_or_default();
+        about_site(format!(
+            "the disk with {directory} is nearly full ({free_mib} MiB{inodes} free), so apps that keep writing to it are stopped"
+        ))
+        .command("; see ", "node disks")
+        .key(directory)
+    }
+
+    /// A team uses more than its disk quota on a node.
+    TeamOutOfDisk { team: String, limit_mib: u64 } ("team_disk", "apps", Warning, "disk-space.md#disk-quotas") {
+        about(Team, team, format!(
+            "team `{team}` has exceeded its disk quota ({limit_mib} MiB on each node), so it cannot build there, and apps that keep \
+             writing are stopped"
+        ))
+        .command("; see ", format!("team get {team}"))
+    }
+
+    /// A node has stopped an app's commands or replicas because they filled a disk or a quota.
+    WriterStopped { app: Name, reason: String } ("disk_writer", "apps", Critical, "disk-space.md#recover-a-stopped-app") {
+        about(App, app, format!("processes of app `{app}` were stopped, because {reason}"))
+    }
+
+    /// A node cannot load its firewall rules for teams.
+    NetworkNotIsolated { error: String } ("network_not_isolated", "apps", Warning, "teams.md#network-isolation") {
+        about_site(format!("on this node, teams can connect directly to the ports of each other's replicas: {error}"))
+    }
+
+    /// A team has connected to an app that is not shared with it. Network isolation would refuse that.
+    UnsharedConnection { team: String, app: Name } ("team_connection", "apps", Warning, "teams.md#network-isolation") {
+        about(App, app, format!("team `{team}` connects to app `{app}`, which network isolation would refuse"))
+            .command("; to allow it, run ", format!("team share {app} --with {team}"))
+            .key(team)
+    }
+
+    /// A team has connected directly to another team's port. Network isolation would refuse that.
+    DirectConnection { team: String, owner: String, port: u16 } ("team_connection", "apps", Warning, "teams.md#network-isolation") {
+        about(Team, team, format!(
+            "team `{team}` connects directly to port {port} of team `{owner}`, which network isolation would refuse; use the \
+             private address of a shared app"
+        ))
+        .key(format!("{owner}:{port}"))
+    }
+
     /// An agent cannot apply the site settings, open its ports or save its state.
     AgentFailing { error: String } ("agent_error", "agents", Warning, "agents.md#failures") {
         about_site(error)

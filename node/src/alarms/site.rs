@@ -39,6 +39,11 @@ alarms! {
         .then(&format!(" for each, or raise `apps.lost_agents_max_percent` (now {max_percent})"))
     }
 
+    /// The deletion of a team has not finished after two minutes.
+    TeamDeletionStalled { team: String, reason: String } ("team_deletion", "access", Warning, "teams.md#delete-a-team") {
+        about_site(format!("the deletion of team `{team}` is waiting: {reason}")).key(team)
+    }
+
     /// A Kubernetes cluster is unavailable.
     KubernetesUnavailable { name: String, error: String }
     ("kubernetes", "agents", Warning, "kubernetes.md#failures-and-maintenance") {

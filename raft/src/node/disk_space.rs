@@ -26,11 +26,6 @@ use tokio::time::Instant;
 
 /// A leader has heard from every member that can report once it has led for this long.
 const ALL_REPORTED_AFTER: Duration = Duration::from_secs(5);
-/// The reserve where none is configured: a twentieth of the disk within these bounds, and at most a quarter of it. It
-/// has to hold what the database may still write from memory, up to 500 MiB, and what a compaction writes before it
-/// deletes its input, about 550 MiB.
-const RESERVE_MIN: u64 = 1280 << 20;
-const RESERVE_MAX: u64 = 2 << 30;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Stage {
@@ -90,10 +85,7 @@ impl Measured {
             free_bytes,
             total_bytes,
         } = space;
-        let usual = (total_bytes / 20)
-            .clamp(RESERVE_MIN, RESERVE_MAX)
-            .min(total_bytes / 4);
-        let reserve_bytes = reserve.unwrap_or(usual);
+        let reserve_bytes = reserve.unwrap_or(onward_node::default_disk_reserve(total_bytes));
         Measured {
             free_bytes,
             total_bytes,
@@ -243,9 +235,9 @@ mod tests {
             };
             Measured::new(space, None, Stage::Enough).reserve_bytes
         };
-        assert_eq!(reserve(1 << 40), RESERVE_MAX);
+        assert_eq!(reserve(1 << 40), 2 << 30);
         assert_eq!(reserve(30 << 30), (30 << 30) / 20);
-        assert_eq!(reserve(8 << 30), RESERVE_MIN);
+        assert_eq!(reserve(8 << 30), 1280 << 20);
         assert_eq!(reserve(1 << 30), 256 << 20);
     }
 

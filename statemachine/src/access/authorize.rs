@@ -4,9 +4,9 @@
 
 use super::command::{Refusal, check_count};
 use super::grants::{Grants, Objects};
-use super::pushes;
 use super::query::{is_required, permissions_of};
 use super::rules::{Kind, Verb};
+use super::{pushes, team_tokens};
 use crate::areas::Command;
 use crate::core::{Context, Fault, Stop, View};
 use crate::teams::{self, NAMES_MAX, Object};
@@ -53,6 +53,10 @@ fn missing_with(view: &dyn View, grants: &Grants, command: &Command) -> Result<O
 
 /// As [`missing`], for the objects that the command itself names.
 fn missing_for_objects(view: &dyn View, grants: &Grants, command: &Command) -> Result<Option<String>, Fault> {
+    // `decide` checks the tokens that members create.
+    if matches!(command, Command::Access(super::Command::CreateToken { .. })) && grants.manages_tokens() {
+        return Ok(None);
+    }
     let (mut missing, mut written) = (None, BTreeSet::new());
     command.needs(&mut |verb, kind, objects| {
         if missing.is_none() && !grants.allow(verb, kind, objects) {
@@ -101,7 +105,7 @@ fn authorize_token(
     let permissions = permissions_of(view, token, ctx.now)?.map_err(Stop::Refuse)?;
     // Most commands have nothing to do with secrets, host names or owners, which would have to be looked up.
     let mut is_about_secrets = false;
-    let mut needs_state = false;
+    let mut needs_state = permissions.manager.is_some() && team_tokens::is_self_service(command);
     command.needs(&mut |_, kind, _| {
         is_about_secrets |= matches!(kind, Kind::Secret | Kind::App);
         needs_state |= matches!(kind, Kind::Secret | Kind::App | Kind::Machine | Kind::File);

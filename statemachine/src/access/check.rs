@@ -1,5 +1,6 @@
 use super::invitations::ISSUERS;
 use super::lineage::{CHILDREN, LINEAGE};
+use super::team_tokens::{PERSONS, TEAM_TOKENS};
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
 use std::ops::ControlFlow;
@@ -56,6 +57,18 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         }
         Ok(ControlFlow::Continue(()))
     })?;
+    let of_teams = TEAM_TOKENS.list(view, &Range::all(), usize::MAX)?.into_iter();
+    let of_persons = PERSONS.list(view, &Range::all(), usize::MAX)?.into_iter();
+    for name in of_teams
+        .map(|((_, name), ())| name)
+        .chain(of_persons.map(|(name, _)| name))
+    {
+        if !TOKENS.contains(view, &name)? {
+            broken(format!(
+                "a team or a person is recorded for token `{name}`, which does not exist"
+            ));
+        }
+    }
     ISSUERS.scan(view, &Range::all(), Order::Ascending, |hash, _| {
         if !INVITATIONS.contains(view, &hash)? {
             broken("an issuer is recorded for an invitation that does not exist".to_owned());

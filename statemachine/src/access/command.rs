@@ -2,11 +2,12 @@ use super::grants::{Grants, Needs, Objects};
 use super::query::{grants_of, grants_of_actor, is_required, is_unnoted, role, token, token_of};
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at, of_members};
 use super::types::*;
-use super::{Event, invitations, lineage, sso, users};
+use super::{Event, invitations, lineage, sso, team_tokens, users};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Span,
     Stop, View, check_label,
 };
+use crate::deployments::apps::{self, Name};
 use crate::log::system;
 use crate::teams;
 use serde::{Deserialize, Serialize};
@@ -72,6 +73,8 @@ pub enum Command {
     RevokeInvitation { hash: Hash },
     /// Record that the cluster's keys are renewed, which ends all invitations of servers and agents.
     NoteKeyRenewal,
+    /// Revoke a token, and all sessions and tokens that stem from the same person.
+    RevokePerson { name: String },
 }
 
 impl Properties for Command {
@@ -93,6 +96,7 @@ impl Properties for Command {
             | Command::RevokeWithDescendants { .. }
             | Command::RevokeInvitation { .. }
             | Command::RevokeRole { .. }
+            | Command::RevokePerson { .. }
             | Command::SignOut => DiskEffect::Frees,
         }
     }
@@ -110,6 +114,7 @@ impl Properties for Command {
             }
             Command::RevokeWithDescendants { .. }
             | Command::RevokeInvitation { .. }
+            | Command::RevokePerson { .. }
             | Command::NoteKeyRenewal => LINEAGE_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
@@ -119,7 +124,9 @@ impl Properties for Command {
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Require | Command::SignIn { .. } => need(Verb::Write, Kind::Token, Objects::Prefix(b"")),
+            Command::Require | Command::SignIn { .. } | Command::RevokePerson { .. } => {
+                need(Verb::Write, Kind::Token, Objects::Prefix(b""));
+            }
             // `decide` checks the password's owner, who may change it.
             Command::SignOut | Command::SetPassword { .. } => {}
             Command::SetRole { name, .. } | Command::DeleteRole { name, .. } => {
@@ -228,6 +235,19 @@ pub enum Refusal {
          server's Unix socket, or create a new token there"
     )]
     TokenSuspended { token: String },
+    #[error(
+        "a member can create a token only for one of their own teams (`{}`) or for one of its apps; use `--team TEAM` without `--role`",
+        .teams.join("`, `")
+    )]
+    NotOfOwnTeam { teams: Vec<String> },
+    #[error(
+        "a token that a member creates must expire within 366 days; pass `--expires`, such as `--expires 90d`"
+    )]
+    ExpiryRequired,
+    #[error("team `{team}` has no app `{app}`; create the app before its token")]
+    AppNotOfTeam { team: String, app: String },
+    #[error("team `{team}` is suspended, so token `{token}` is rejected; ask an operator")]
+    TeamSuspended { team: String, token: String },
 }
 
 fn hint_for_members(missing: &str, teams: &[String]) -> String {
@@ -330,17 +350,22 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             roles,
             expires,
         } => {
-            check_new_token(view, ctx, name, roles, *expires)?;
+            let team = team_tokens::check_new(view, ctx, name, roles, *expires)?;
+            check_new_token(view, ctx, name, roles, *expires, team.is_some())?;
             if token_of(view, hash)?.is_some() {
                 return refuse(Refusal::SecretTaken);
             }
-            Ok(Accepted::event(Event::TokenCreated {
+            let mut events = vec![Event::TokenCreated {
                 name: name.clone(),
                 hash: *hash,
                 roles: roles.clone(),
                 expires: *expires,
-            }))
+            }];
+            let name = name.clone();
+            events.extend(team.map(|team| Event::TokenGivenToTeam { name, team }));
+            Ok(Accepted::events(events))
         }
+        Command::RevokePerson { name } => team_tokens::revoke_person(view, name),
         Command::RevokeToken { name } => match token(view, name)? {
             Some(_) => Ok(Accepted::event(Event::TokenRevoked { name: name.clone() })),
             None => refuse(Refusal::TokenNotFound { name: name.clone() }),
@@ -423,6 +448,17 @@ pub(super) fn check_roles(view: &dyn View, ctx: &Context, roles: &[String]) -> R
     check_count("roles of a token", roles.len(), TOKEN_ROLES_MAX)?;
     let level = system::gate(view)?.feature_level;
     for name in roles {
+        if let Some((team, Some(app))) = team_tokens::team_of_role(name)
+            && level >= teams::TERMS_FEATURE_LEVEL
+        {
+            check_membership_given(view, ctx, team)?;
+            let app = Name(app.to_owned());
+            if apps::get(view, &app)?.is_none() || teams::team_of(view, &app)? != team {
+                let team = team.to_owned();
+                return refuse(Refusal::AppNotOfTeam { team, app: app.0 });
+            }
+            continue;
+        }
         if let Some(team) = name.strip_prefix(teams::ROLE_PREFIX)
             && level >= teams::FEATURE_LEVEL
         {
@@ -447,13 +483,22 @@ fn check_new_token(
     name: &str,
     roles: &[String],
     expires: Option<Millis>,
+    is_of_team: bool,
 ) -> Result<(), Stop<Refusal>> {
     check_name("name", name)?;
     check_roles(view, ctx, roles)?;
     if expires.is_some_and(|expires| expires <= ctx.now) {
         return refuse(Refusal::ExpiresInPast);
     }
-    lineage::check_lifetime(view, ctx, expires)?;
+    // A session lasts hours, which is useless for CI. The token remains tied to the person.
+    let is_session = ctx
+        .actor
+        .token()
+        .map(|caller| sso::identity(view, caller))
+        .transpose()?;
+    if !is_of_team || is_session.flatten().is_none() {
+        lineage::check_lifetime(view, ctx, expires)?;
+    }
     if token(view, name)?.is_some() {
         return refuse(Refusal::TokenExists {
             name: name.to_owned(),
@@ -467,7 +512,7 @@ fn check_new_token(
 }
 
 /// A token that has a role.
-pub(crate) fn token_with(view: &dyn View, role: &str) -> Result<Option<String>, Fault> {
+fn token_with(view: &dyn View, role: &str) -> Result<Option<String>, Fault> {
     let tokens = TOKENS.list(view, &Range::all(), TOKENS_MAX)?;
     let found = tokens
         .into_iter()

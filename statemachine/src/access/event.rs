@@ -2,6 +2,7 @@ use super::invitations::ISSUERS;
 use super::issuers::{Issuer, KEY_RENEWAL, KeyRenewal};
 use super::lineage;
 use super::rules::Rule;
+use super::team_tokens::{self, PERSONS, TEAM_TOKENS};
 use super::types::*;
 use crate::core::{Context, Fault, Millis, Txn};
 use serde::{Deserialize, Serialize};
@@ -68,6 +69,11 @@ pub enum Event {
     },
     /// The cluster's keys were renewed.
     KeysRenewed,
+    /// The members of a team control this token.
+    TokenGivenToTeam {
+        name: String,
+        team: String,
+    },
 }
 
 fn put_token(
@@ -109,7 +115,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         } => {
             put_token(txn, ctx, name, hash, roles.clone(), *expires);
             lineage::record(txn, ctx, name)?;
+            team_tokens::record(txn, ctx, name)?;
         }
+        Event::TokenGivenToTeam { name, team } => TEAM_TOKENS.put(txn, &(team.clone(), name.clone()), &()),
         Event::SignedIn {
             name,
             hash,
@@ -132,14 +140,17 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             if PASSWORDS.contains(txn, name)? {
                 PASSWORDS.delete(txn, name);
             }
+            if PERSONS.contains(txn, name)? {
+                PERSONS.delete(txn, name);
+            }
+            team_tokens::release(txn, name, &token)?;
             lineage::forget(txn, name)?;
         }
         Event::PasswordSet { name, password } => PASSWORDS.put(txn, name, password),
         Event::TokenRolesSet { name, roles } => {
-            let token = Token {
-                roles: roles.clone(),
-                ..TOKENS.expect(txn, name)?
-            };
+            let mut token = TOKENS.expect(txn, name)?;
+            team_tokens::release(txn, name, &token)?;
+            token.roles.clone_from(roles);
             TOKENS.put(txn, name, &token);
         }
         Event::Invited { hash, expires } => {

@@ -5,6 +5,7 @@
 use super::query::Permissions;
 use super::rules::{Kind, Rule, Verb, is_above_booted, is_booted};
 use super::scope::Scope;
+use super::team_tokens;
 use crate::core::{Fault, View};
 use crate::deployments::addons;
 use crate::deployments::apps::Name;
@@ -70,7 +71,7 @@ pub enum Grants {
         /// The owner of each add-on's service app. Rules match the owner's name instead, so that a rule for the previews
         /// `shop-*` does not cover the database of `shop`.
         addon_owners: BTreeMap<Vec<u8>, Name>,
-        scope: Scope,
+        scope: Box<Scope>,
     },
 }
 
@@ -82,7 +83,7 @@ impl Grants {
             of_servers: BTreeSet::new(),
             host_names: BTreeMap::new(),
             addon_owners: BTreeMap::new(),
-            scope: Scope::default(),
+            scope: Box::default(),
         }
     }
 
@@ -92,8 +93,24 @@ impl Grants {
         permissions: Permissions,
         owners: &mut Arc<Owners>,
     ) -> Result<Self, Fault> {
-        let Permissions { rules, member_of } = permissions;
-        let mut scope = Scope::new(member_of);
+        let Permissions {
+            rules,
+            member_of,
+            apps,
+            manager,
+        } = permissions;
+        let mut scope = Box::new(Scope::new(member_of));
+        for (team, app) in apps {
+            scope
+                .objects
+                .extend(team_tokens::access_to_app(view, &team, &app)?);
+        }
+        if let Some(own) = manager {
+            scope.tokens.insert(own);
+            for team in &scope.member_of {
+                scope.tokens.extend(team_tokens::of_team(view, team)?);
+            }
+        }
         let covers_teams = |verb| {
             let mut rules = rules.iter().filter(|rule| rule.verbs.contains(&verb));
             rules.any(|rule| covers(rule, Kind::Team, Objects::Prefix(b"")))
@@ -102,8 +119,9 @@ impl Grants {
             owners.refresh(view)?;
             scope.owners = Arc::clone(owners);
         }
-        let leaves_out =
-            !scope.member_of.is_empty() || rules.iter().any(|rule| rule.kind == Some(Kind::AppSecret));
+        let leaves_out = !scope.member_of.is_empty()
+            || !scope.objects.is_empty()
+            || rules.iter().any(|rule| rule.kind == Some(Kind::AppSecret));
         let of_servers = match leaves_out {
             true => secrets::used_by_servers(view)?,
             false => BTreeSet::new(),
@@ -121,10 +139,16 @@ impl Grants {
 
     /// Whether `verb` is allowed on these objects.
     pub fn allow(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
+        if kind == Kind::Token && self.scope().is_some_and(|scope| scope.covers_tokens(objects)) {
+            return true;
+        }
         let (Grants::Rules { scope, .. }, Some(owned)) = (self, Owned::of(kind)) else {
             return self.allow_by_rules(verb, kind, objects);
         };
-        if verb != Verb::Reveal && scope.covers(owned, objects) && !self.is_infrastructure(kind, objects) {
+        if verb != Verb::Reveal
+            && scope.covers(verb, owned, objects)
+            && !self.is_infrastructure(kind, objects)
+        {
             return true;
         }
         let on_team = if verb == Verb::Write {
@@ -169,7 +193,7 @@ impl Grants {
         host_names.get(&*folded(kind, serial)).map(String::as_str)
     }
 
-    fn has_rule(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
+    pub(super) fn has_rule(&self, verb: Verb, kind: Kind, objects: Objects<'_>) -> bool {
         match self {
             Grants::All => true,
             Grants::Rules { rules, .. } => rules
@@ -249,7 +273,9 @@ impl Grants {
             let name = rule.name.as_bytes();
             name.strip_suffix(b"*").unwrap_or(name)
         });
+        let tokens = scope.tokens.iter().filter(|_| kind == Kind::Token);
         begins
+            .chain(tokens.map(String::as_bytes))
             .filter(|begin| *begin > name || name.starts_with(begin))
             .chain(Owned::of(kind).and_then(|kind| scope.next_covered(kind, name)))
             .min()

@@ -8,7 +8,8 @@
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
 //! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `token lineage`,
-//! `token children`, `identities`, `invitations`, `invitation issuers` and `key renewal`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
+//! `token children`, `team tokens`, `token persons`,
+//! `identities`, `invitations`, `invitation issuers` and `key renewal`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
 mod authorize;
@@ -24,13 +25,13 @@ mod query;
 mod rules;
 mod scope;
 mod sso;
+mod team_tokens;
 mod types;
 mod users;
 
 pub(crate) use authorize::authorize;
 pub use authorize::{allows_keys, missing, reading};
 pub(crate) use check::check;
-pub(crate) use command::token_with;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
@@ -42,10 +43,11 @@ pub use lineage::{Lineage, descendants, lineage};
 pub(crate) use query::grants_of_actor;
 pub use query::{
     grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, role_exists, roles,
-    roles_of, token, token_of, tokens,
+    roles_of, token, token_of, tokens, tokens_of_team,
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
 pub use sso::{identity, roles_of_identity, sessions_of};
+pub use team_tokens::{TEAM_TOKEN_MS_MAX, TEAM_TOKENS_MAX, team_of_role, tokens_of_person};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use users::password;

@@ -2,8 +2,10 @@ use super::command::Refusal;
 use super::grants::Grants;
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in_at};
 use super::sso::{identity, roles_of_identity};
+use super::team_tokens::{self, team_of_role};
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Page, Range, View};
+use crate::deployments::apps::Name;
 use crate::log::system;
 use crate::teams::{self, Owners};
 use std::collections::BTreeSet;
@@ -37,6 +39,14 @@ pub fn tokens(
     limit: usize,
 ) -> Result<Page<(String, Token), String>, Fault> {
     TOKENS.page(view, Range::all(), Order::Ascending, after, limit)
+}
+
+/// The tokens with a role for a team or for one of its apps.
+pub fn tokens_of_team(view: &dyn View, team: &str) -> Result<Vec<(String, Token)>, Fault> {
+    let is_of_team = |role: &String| team_of_role(role).is_some_and(|(own, _)| own == team);
+    let mut tokens = TOKENS.list(view, &Range::all(), TOKENS_MAX)?;
+    tokens.retain(|(_, token)| token.roles.iter().any(is_of_team));
+    Ok(tokens)
 }
 
 /// The name of the token whose secret has this hash.
@@ -110,6 +120,10 @@ pub fn roles_of(view: &dyn View, name: &str, token: &Token) -> Result<Vec<String
 pub(super) struct Permissions {
     pub(super) rules: Vec<Rule>,
     pub(super) member_of: BTreeSet<String>,
+    /// The single apps that the token is for, each with its team.
+    pub(super) apps: Vec<(String, Name)>,
+    /// The token's own name, if it may manage the tokens of its teams.
+    pub(super) manager: Option<String>,
 }
 
 /// A role or a team that was deleted gives nothing.
@@ -137,15 +151,27 @@ pub(super) fn permissions_of(
     }
     let level = system::gate(view)?.feature_level;
     let mut permissions = Permissions::default();
+    let (token, mut suspended) = (name.to_owned(), None);
     for name in &roles {
         if let Some(rules) = built_in_at(name, level) {
             permissions.rules.extend(rules);
         } else if let Some(role) = role(view, name)? {
             permissions.rules.extend(role.rules);
-        } else if let Some(team) = name.strip_prefix(teams::ROLE_PREFIX)
+        } else if let Some((team, app)) = team_of_role(name)
             && level >= teams::FEATURE_LEVEL
             && teams::exists(view, team)?
         {
+            if teams::suspension(view, team)?.is_some() {
+                suspended = Some(team.to_owned());
+                continue;
+            }
+            if let Some(app) = app {
+                permissions.apps.push((team.to_owned(), Name(app.to_owned())));
+                continue;
+            }
+            if team != teams::DEFAULT && team_tokens::is_enabled(view)? {
+                permissions.manager = Some(token.clone());
+            }
             permissions.member_of.insert(team.to_owned());
             permissions.rules.push(Rule {
                 verbs: [Verb::Read].into(),
@@ -154,5 +180,10 @@ pub(super) fn permissions_of(
             });
         }
     }
-    Ok(Ok(permissions))
+    match suspended {
+        Some(team) if permissions.rules.is_empty() && permissions.apps.is_empty() => {
+            Ok(Err(Refusal::TeamSuspended { team, token }))
+        }
+        _ => Ok(Ok(permissions)),
+    }
 }

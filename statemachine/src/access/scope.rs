@@ -2,6 +2,7 @@
 
 use super::command::Refusal;
 use super::grants::{Grants, Objects};
+use super::rules::Verb;
 use crate::core::{Fault, Revision, View};
 use crate::teams::{self, DEFAULT, Object, Owned, Owners};
 use std::borrow::Cow;
@@ -12,6 +13,10 @@ use std::sync::Arc;
 pub struct Scope {
     pub(super) member_of: BTreeSet<String>,
     pub(super) owners: Arc<Owners>,
+    /// What tokens for single apps give.
+    pub(super) objects: BTreeSet<(Object, Verb)>,
+    /// The tokens that membership lets the caller see and revoke: its own, and those that members have created.
+    pub(super) tokens: BTreeSet<String>,
     /// The free names that the command at hand claims.
     claimed: BTreeSet<Object>,
     /// The revision whose state or events are being read, if that is not the present.
@@ -36,34 +41,53 @@ impl Scope {
     }
 
     /// Whether membership gives access to these objects.
-    pub(super) fn covers(&self, kind: Owned, objects: Objects<'_>) -> bool {
+    pub(super) fn covers(&self, verb: Verb, kind: Owned, objects: Objects<'_>) -> bool {
         match objects {
-            Objects::Some => !self.member_of.is_empty(),
+            Objects::Some => !self.member_of.is_empty() || !self.objects.is_empty(),
             Objects::One(name) => {
-                let is_claimed = |object: &Object| object.kind == kind && object.name.as_bytes() == name;
+                let is_it = |object: &Object| object.kind == kind && object.name.as_bytes() == name;
                 self.team_of(kind, name)
                     .is_some_and(|team| self.member_of.contains(team))
-                    || self.claimed.iter().any(is_claimed)
+                    || self.claimed.iter().any(is_it)
+                    || self
+                        .objects
+                        .iter()
+                        .any(|(object, given)| *given == verb && is_it(object))
             }
             // The previews of an app. Each of them is refused when it is created if another team has its name.
             Objects::Prefix(prefix) => {
                 let app = prefix.strip_suffix(b"-");
-                kind == Owned::App && app.is_some_and(|app| self.covers(kind, Objects::One(app)))
+                kind == Owned::App && app.is_some_and(|app| self.covers(verb, kind, Objects::One(app)))
             }
         }
     }
 
     /// The first name from `name` on that membership gives access to, or an empty prefix for any name.
     pub(super) fn next_covered(&self, kind: Owned, name: &[u8]) -> Option<&[u8]> {
+        let given = self.objects.iter().filter(|(object, _)| object.kind == kind);
+        let given = given
+            .map(|(object, _)| object.name.as_bytes())
+            .find(|it| *it >= name);
         if self.member_of.is_empty() {
-            return None;
+            return given;
         }
         if self.member_of.contains(DEFAULT) {
             return Some(b"");
         }
         let mut names = self.owners.from(kind, name);
         let found = names.find(|(_, owner)| self.member_of.contains(&owner.team));
-        found.map(|(name, _)| name)
+        found.map(|(name, _)| name).into_iter().chain(given).min()
+    }
+
+    pub(super) fn covers_tokens(&self, objects: Objects<'_>) -> bool {
+        match objects {
+            Objects::Some => !self.tokens.is_empty(),
+            // An earlier token of that name may have been someone else's.
+            Objects::One(name) => {
+                self.as_of.is_none() && str::from_utf8(name).is_ok_and(|it| self.tokens.contains(it))
+            }
+            Objects::Prefix(_) => false,
+        }
     }
 
     /// Whether the caller would get a name by using it.
@@ -79,7 +103,7 @@ impl Scope {
 }
 
 impl Grants {
-    fn scope(&self) -> Option<&Scope> {
+    pub(super) fn scope(&self) -> Option<&Scope> {
         match self {
             Grants::All => None,
             Grants::Rules { scope, .. } => Some(scope),
@@ -132,7 +156,7 @@ impl Grants {
     pub fn as_of(&self, revision: Revision) -> Cow<'_, Grants> {
         if self
             .scope()
-            .is_none_or(|scope| scope.owners.changed() <= revision)
+            .is_none_or(|scope| scope.owners.changed() <= revision && scope.tokens.is_empty())
         {
             return Cow::Borrowed(self);
         }

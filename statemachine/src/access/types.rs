@@ -122,6 +122,8 @@ pub(crate) const TABLES: Tables = &[
     &PASSWORDS,
     &super::lineage::LINEAGE,
     &super::lineage::CHILDREN,
+    &super::team_tokens::TEAM_TOKENS,
+    &super::team_tokens::PERSONS,
     &super::issuers::KEY_RENEWAL,
     &super::invitations::ISSUERS,
 ];

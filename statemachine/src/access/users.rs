@@ -28,7 +28,7 @@ pub(super) fn set_password(
 ) -> Decision<Event, Refusal> {
     let caller = ctx.actor.token().unwrap_or_default();
     let grants = grants_of_actor(view, ctx)?;
-    if caller != name && !grants.allow(Verb::Write, Kind::Token, Objects::named(name)) {
+    if caller != name && !grants.has_rule(Verb::Write, Kind::Token, Objects::named(name)) {
         return Err(Stop::Refuse(
             grants.refusal(caller, format!("write token/{name}")),
         ));

@@ -7,6 +7,7 @@ use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, pushes};
 use crate::machines::registry::{self, Machine, Selector, Serial, State};
 use crate::machines::{boots, power, reboots};
+use crate::teams;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -50,6 +51,11 @@ pub enum Work {
         app: Name,
         pushed: Millis,
     },
+    /// Deleting a team with everything that it owns.
+    TeamDeletion {
+        team: String,
+        requested: Revision,
+    },
 }
 
 impl Work {
@@ -63,6 +69,7 @@ impl Work {
             Work::BootOnce { serial, document, .. } => format!("boot-once/{serial}/{document}"),
             Work::AddonRemoval { id, .. } => format!("addon/{}/{}", id.app, id.kind),
             Work::PreviewExpiry { app, .. } => format!("preview/{app}"),
+            Work::TeamDeletion { team, .. } => format!("team/{team}"),
         }
     }
 
@@ -129,6 +136,9 @@ impl Work {
                 None => None,
             },
             Work::PreviewExpiry { app, .. } => Work::of_preview(view, app)?.map(|(work, _)| work),
+            Work::TeamDeletion { team, requested } => {
+                return Ok(teams::suspension(view, team)?.is_some_and(|row| row.deletion == Some(*requested)));
+            }
         };
         Ok(current.as_ref() == Some(self))
     }
@@ -155,6 +165,7 @@ impl Work {
             Work::AddonRemoval { id, .. } if addons::check_add(view, &id)?.is_none() => {
                 Some(Command::Addons(addons::Command::Add { id }))
             }
+            Work::TeamDeletion { team, .. } => Some(Command::Teams(teams::Command::Resume { name: team })),
             _ => None,
         })
     }
@@ -184,6 +195,7 @@ impl fmt::Display for Work {
             }
             Work::AddonRemoval { id, .. } => write!(f, "delete {id} with its data"),
             Work::PreviewExpiry { app, .. } => write!(f, "delete the expired preview `{app}` with its data"),
+            Work::TeamDeletion { team, .. } => write!(f, "delete team `{team}` with its apps and their data"),
         }
     }
 }
@@ -236,6 +248,9 @@ pub(super) fn unfinished(view: &dyn View, now: Millis) -> Result<Vec<Work>, Faul
     }
     for (id, row) in addons::list(view)? {
         found.extend(removal(view, &id, &row)?);
+    }
+    for (team, requested) in teams::deletions(view)? {
+        found.push(Work::TeamDeletion { team, requested });
     }
     for (app, _) in apps::list(view, None, usize::MAX)?.items {
         if let Some((work, end)) = Work::of_preview(view, &app)?

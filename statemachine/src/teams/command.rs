@@ -2,6 +2,7 @@ use super::Event;
 use super::inheritance::{family, parent_of};
 use super::owners::Owners;
 use super::query::{defaults, exists, get, is_free, is_in_use, object_exists, owner};
+use super::terms::{self, Policy, TERMS_FEATURE_LEVEL, Terms};
 use super::types::*;
 use crate::access::{self, Grants, Kind, Needs, Objects, Verb};
 use crate::alarms;
@@ -35,28 +36,63 @@ pub enum Command {
         team: String,
         is_shared: bool,
     },
+    /// Replace a team's disk quota and end date. This and the following require [`TERMS_FEATURE_LEVEL`].
+    SetTerms { name: String, terms: Terms },
+    /// Replace the rules for all teams. An unset `isolates_network` keeps its value.
+    SetPolicy { policy: Policy },
+    /// Stop a team's apps, and reject the requests of its members.
+    Suspend { name: String },
+    /// Undo a suspension, and cancel what remains of a deletion.
+    Resume { name: String },
+    /// Suspend a team, and have the leader delete it with everything that it owns.
+    Purge { name: String },
+    /// Refuse the batch unless the team is being deleted and still owns the object.
+    ExpectDeletion { name: String, object: Option<Object> },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Delete { .. } => DiskEffect::Frees,
+            Command::Delete { .. }
+            | Command::Suspend { .. }
+            | Command::Purge { .. }
+            | Command::ExpectDeletion { .. } => DiskEffect::Frees,
+            // An operator must be able to restrain a team that fills the disk.
+            Command::SetTerms { .. } | Command::SetPolicy { .. } => DiskEffect::Keeps,
             _ => DiskEffect::Grows,
         }
     }
 
     fn feature_level(&self) -> u32 {
-        FEATURE_LEVEL
+        match self {
+            Command::Set { .. }
+            | Command::Delete { .. }
+            | Command::SetDefaults { .. }
+            | Command::Assign { .. }
+            | Command::Share { .. } => FEATURE_LEVEL,
+            _ => TERMS_FEATURE_LEVEL,
+        }
     }
 }
 
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Set { name, .. } | Command::Delete { name } => {
+            Command::Set { name, .. }
+            | Command::Delete { name }
+            | Command::SetTerms { name, .. }
+            | Command::Suspend { name }
+            | Command::Resume { name }
+            | Command::ExpectDeletion { name, .. } => need(Verb::Write, Kind::Team, Objects::named(name)),
+            Command::Purge { name } => {
                 need(Verb::Write, Kind::Team, Objects::named(name));
+                for kind in [Kind::App, Kind::Secret, Kind::File, Kind::Token] {
+                    need(Verb::Write, kind, Objects::Prefix(b""));
+                }
             }
-            Command::SetDefaults { .. } => need(Verb::Write, Kind::Team, Objects::Prefix(b"")),
+            Command::SetDefaults { .. } | Command::SetPolicy { .. } => {
+                need(Verb::Write, Kind::Team, Objects::Prefix(b""));
+            }
             // The other permissions depend on who owns the objects.
             Command::Assign { team, .. } => need(Verb::Read, Kind::Team, Objects::named(team)),
             Command::Share { app, .. } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
@@ -83,7 +119,7 @@ pub enum Refusal {
     #[error("too many {what}: {count} (maximum {max})")]
     TooMany { what: String, count: usize, max: usize },
     #[error(
-        "team `{name}` still owns `{object}`; delete the objects that `onward team get {name}` lists, or move them with `onward team assign`"
+        "team `{name}` still owns `{object}`; delete the objects that `onward team get {name}` lists, or move them with `onward team assign`, or delete everything with `--purge`"
     )]
     NotEmpty { name: String, object: Object },
     #[error("token `{token}` is a member of team `{name}`; revoke the token first")]
@@ -115,6 +151,14 @@ pub enum Refusal {
     },
     #[error("notification channel `{channel}` belongs to team `{name}`; delete the channel first")]
     HasChannel { name: String, channel: String },
+    #[error("team `{name}` is suspended; an operator can run `onward team resume {name}`")]
+    Suspended { name: String },
+    #[error(
+        "the end date of team `{name}` has passed; change it first with `onward team set {name} --ends DATE` or `--unset ends`"
+    )]
+    Ended { name: String },
+    #[error("team `{name}` is no longer being deleted, or no longer owns the object")]
+    NotDeleting { name: String },
 }
 
 fn listed(domains: &BTreeSet<String>) -> String {
@@ -124,7 +168,7 @@ fn listed(domains: &BTreeSet<String>) -> String {
     Vec::from_iter(domains.iter().map(String::as_str)).join(", ")
 }
 
-fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
+pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
@@ -140,7 +184,7 @@ fn check_count(what: &str, count: usize, max: usize) -> Result<(), Stop<Refusal>
     refuse(Refusal::TooMany { what, count, max })
 }
 
-fn check_exists(view: &dyn View, team: &str) -> Result<(), Stop<Refusal>> {
+pub(super) fn check_exists(view: &dyn View, team: &str) -> Result<(), Stop<Refusal>> {
     if exists(view, team)? {
         return Ok(());
     }
@@ -165,7 +209,15 @@ fn check_quota(quota: &Quota) -> Result<(), Stop<Refusal>> {
 
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     match command {
-        Command::Set { name, .. } | Command::Delete { name } if name == DEFAULT => refuse(Refusal::BuiltIn),
+        Command::Set { name, .. }
+        | Command::Delete { name }
+        | Command::SetTerms { name, .. }
+        | Command::Suspend { name }
+        | Command::Purge { name }
+            if name == DEFAULT =>
+        {
+            refuse(Refusal::BuiltIn)
+        }
         Command::Set { name, quota, expect } => set(view, name, quota, *expect),
         Command::Delete { name } => delete(view, name),
         Command::SetDefaults { quota } if defaults(view)? == *quota => Ok(Accepted::unchanged()),
@@ -175,6 +227,12 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
         }
         Command::Assign { team, objects } => assign(view, ctx, team, objects),
         Command::Share { app, team, is_shared } => share(view, app, team, *is_shared),
+        Command::SetTerms { name, terms } => terms::set_terms(view, name, *terms),
+        Command::SetPolicy { policy } => terms::set_policy(view, *policy),
+        Command::Suspend { name } => terms::suspend(view, name, false),
+        Command::Purge { name } => terms::suspend(view, name, true),
+        Command::Resume { name } => terms::resume(view, ctx, name),
+        Command::ExpectDeletion { name, object } => terms::expect_deletion(view, name, object.as_ref()),
     }
 }
 
@@ -202,14 +260,20 @@ fn set(view: &dyn View, name: &str, quota: &Quota, expect: Option<Revision>) -> 
         (None, Some(_)) => return refuse(Refusal::NotFound { name }),
     }
     let quota = quota.clone();
-    Ok(Accepted::event(Event::Set { name, quota }))
+    let mut events = vec![Event::Set { name, quota }];
+    events.extend(terms::first_policy(view)?);
+    Ok(Accepted::events(events))
 }
 
 /// The team's reserved names become free, unless their objects have left data behind. Their history stays hidden from the next owner.
 fn delete(view: &dyn View, name: &str) -> Decision<Event, Refusal> {
     check_exists(view, name)?;
     let name = name.to_owned();
-    if let Some(token) = access::token_with(view, &format!("{ROLE_PREFIX}{name}"))? {
+    if let Some(token) = access::tokens_of_team(view, &name)?
+        .into_iter()
+        .next()
+        .map(|(token, _)| token)
+    {
         return refuse(Refusal::HasMember { name, token });
     }
     // A later team with the same name must not report to the channels of this one.

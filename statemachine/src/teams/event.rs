@@ -1,8 +1,10 @@
 use super::query::owner;
+use super::terms::{POLICY, Policy, SUSPENSIONS, Suspension, TERMS, Terms};
 use super::types::*;
 use crate::core::{Context, Fault, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
@@ -28,6 +30,23 @@ pub enum Event {
         team: String,
         is_shared: bool,
     },
+    TermsSet {
+        name: String,
+        terms: Terms,
+    },
+    PolicySet {
+        policy: Policy,
+    },
+    Suspended {
+        name: String,
+        stopped: BTreeSet<Name>,
+    },
+    Resumed {
+        name: String,
+    },
+    DeletionRequested {
+        name: String,
+    },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -49,7 +68,35 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             };
             TEAMS.put(txn, name, &team);
         }
-        Event::Deleted { name } => TEAMS.delete(txn, name),
+        Event::Deleted { name } => {
+            TEAMS.delete(txn, name);
+            // Below the level of these tables, a deletion would change the hash that replicas compare.
+            if TERMS.contains(txn, name)? {
+                TERMS.delete(txn, name);
+            }
+            if SUSPENSIONS.contains(txn, name)? {
+                SUSPENSIONS.delete(txn, name);
+            }
+        }
+        Event::TermsSet { name, terms } => TERMS.put(txn, name, terms),
+        Event::PolicySet { policy } => POLICY.put(txn, &(), policy),
+        Event::Suspended { name, stopped } => {
+            let suspension = Suspension {
+                changed_at: ctx.now,
+                stopped: stopped.clone(),
+                deletion: None,
+            };
+            SUSPENSIONS.put(txn, name, &suspension);
+        }
+        Event::DeletionRequested { name } => {
+            let suspension = Suspension {
+                changed_at: ctx.now,
+                deletion: Some(ctx.revision),
+                ..SUSPENSIONS.expect(txn, name)?
+            };
+            SUSPENSIONS.put(txn, name, &suspension);
+        }
+        Event::Resumed { name } => SUSPENSIONS.delete(txn, name),
         Event::DefaultsSet { quota } => DEFAULTS.put(txn, &(), quota),
         Event::Assigned { object, team } => {
             let owner = Owner {

@@ -57,7 +57,7 @@ pub(super) fn parent_of(view: &dyn View, app: &Name) -> Result<Option<Name>, Fau
 }
 
 /// An app with all apps that are derived from it.
-pub(super) fn family(view: &dyn View, app: &Name) -> Result<Vec<Name>, Fault> {
+pub(crate) fn family(view: &dyn View, app: &Name) -> Result<Vec<Name>, Fault> {
     let mut family = vec![app.clone()];
     family.extend(apps::children(view, app)?.into_iter().map(|(name, _)| name));
     let services = addons::services(view)?.into_iter();

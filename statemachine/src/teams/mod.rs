@@ -4,7 +4,8 @@
 //! reserved after its object is deleted. A name without an owner belongs to the team [`DEFAULT`]. A member is a token with
 //! the role `team:NAME`; [`crate::access`] turns membership and ownership into permissions.
 //!
-//! Owns the tables `teams`, `teams created`, `team defaults`, `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
+//! Owns the tables `teams`, `teams created`, `team defaults`, `team terms`, `team policy`, `team suspensions`,
+//! `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
 //! [`DOMAINS_MAX`].
 
 mod check;
@@ -14,19 +15,25 @@ mod inheritance;
 mod owners;
 mod query;
 mod quota;
+mod terms;
 mod types;
 
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub(crate) use inheritance::inherited;
+pub(crate) use inheritance::{family, inherited};
 pub use owners::Owners;
 pub(crate) use query::any;
 pub use query::{
-    app_of_holder, defaults, exists, get, is_free, list, object_exists, owner, quota_of, team_of,
+    app_of_holder, defaults, exists, get, holders_of, is_free, list, object_exists, owner, quota_of, team_of,
 };
 pub(crate) use quota::check_quotas;
 pub use quota::{Usage, add_default_limits, usage};
+pub use terms::{
+    Policy, Suspension, TERMS_FEATURE_LEVEL, Terms, all_terms, deletions, is_deleting, policy, suspension,
+    terms,
+};
+pub(crate) use terms::{check_command, follow_ups};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -5,7 +5,7 @@ use crate::deployments::{addons, data, pushes, references};
 use crate::{files, secrets};
 
 /// The prefixes of the holders that keep an app's archives, backups and repository in the file store.
-pub(super) const HOLDERS: [&str; 3] = [apps::ARCHIVE_HOLDERS, data::HOLDERS, pushes::HOLDERS];
+const HOLDERS: [&str; 3] = [apps::ARCHIVE_HOLDERS, data::HOLDERS, pushes::HOLDERS];
 
 /// A team other than [`DEFAULT`].
 pub fn get(view: &dyn View, name: &str) -> Result<Option<Team>, Fault> {
@@ -57,6 +57,15 @@ pub fn app_of_holder(holder: &str) -> Option<Name> {
     Some(Name(rest.split_once('/')?.0.to_owned()))
 }
 
+/// The holders of an app's archives, backups and repository.
+pub fn holders_of(view: &dyn View, app: &Name) -> Result<Vec<String>, Fault> {
+    let mut holders = Vec::new();
+    for prefix in HOLDERS {
+        holders.extend(files::holders(view, &format!("{prefix}{app}/"))?);
+    }
+    Ok(holders)
+}
+
 /// Whether an object exists. An app also exists while it has add-ons.
 pub fn object_exists(view: &dyn View, object: &Object) -> Result<bool, Fault> {
     Ok(match object.kind {
@@ -79,10 +88,8 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
     match object.kind {
         Owned::App => {
             let app = Name(object.name.clone());
-            for prefix in HOLDERS {
-                if !files::holders(view, &format!("{prefix}{app}/"))?.is_empty() {
-                    return Ok(true);
-                }
+            if !holders_of(view, &app)?.is_empty() {
+                return Ok(true);
             }
             // Whoever owns the name can switch to these copies.
             Ok(data::get(view, &app)?.is_some() || !data::directories(view, &app)?.copies.is_empty())

@@ -4,7 +4,7 @@
 
 use super::Refusal;
 use super::owners::Owners;
-use super::query::{HOLDERS, app_of_holder, owner, quota_of, team_of};
+use super::query::{app_of_holder, holders_of, owner, quota_of, team_of};
 use super::types::*;
 use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
@@ -103,10 +103,8 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
                     }
                     usage.add_app(earlier.iter().chain([&row.spec]), memory_max_mib);
                 }
-                for prefix in HOLDERS {
-                    for holder in files::holders(view, &format!("{prefix}{app}/"))? {
-                        contents.extend(files::held(view, &holder)?);
-                    }
+                for holder in holders_of(view, &app)? {
+                    contents.extend(files::held(view, &holder)?);
                 }
             }
             Owned::File => contents.extend(files::get(view, name)?.map(|file| file.digest)),

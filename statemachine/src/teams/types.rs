@@ -1,3 +1,4 @@
+use super::terms::{POLICY, SUSPENSIONS, TERMS};
 use crate::access::Kind;
 use crate::core::{Revision, Table, Tables};
 use crate::keys;
@@ -22,6 +23,8 @@ pub const NAMES_MAX: usize = 2000;
 pub const SECRET_BYTES_MAX: u64 = 32 << 10;
 /// The part of the space for secrets that only the team [`DEFAULT`] can use.
 pub const SECRET_BYTES_RESERVED: u64 = 128 << 10;
+/// The processes and threads of a team on one machine, unless its quota has another limit.
+pub const PROCESSES_DEFAULT: u64 = 8192;
 /// The maximum number of domains in a quota.
 pub const DOMAINS_MAX: usize = 64;
 
@@ -160,4 +163,13 @@ pub(super) const OWNERS: Table<String, Owner> = Table::new(keys::OWNERS, "owners
 /// The revision of the last change to [`OWNERS`].
 pub(super) const CHANGED: Table<(), Revision> = Table::new(keys::OWNERS_CHANGED, "owners changed");
 
-pub(crate) const TABLES: Tables = &[&TEAMS, &DEFAULTS, &OWNERS, &CHANGED, &CREATED];
+pub(crate) const TABLES: Tables = &[
+    &TEAMS,
+    &DEFAULTS,
+    &OWNERS,
+    &CHANGED,
+    &CREATED,
+    &TERMS,
+    &POLICY,
+    &SUSPENSIONS,
+];

@@ -136,7 +136,7 @@ pub(crate) fn catalog_entry(view: &dyn View, name: &Name, app: &App) -> Result<C
                 cpu_milli: quota.cpu_milli,
                 // Old and new replicas overlap during a rollout, and builds need memory too.
                 memory_mib: quota.memory_mib.map(|mib| mib.saturating_mul(2)),
-                processes: quota.processes,
+                processes: quota.processes.or(Some(teams::PROCESSES_DEFAULT)),
             },
         }),
         team: owner.team,

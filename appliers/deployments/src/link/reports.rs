@@ -25,6 +25,8 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             Command::Nodes(nodes::Command::ReportOffer { node, offer }),
             Command::Nodes(nodes::Command::ReportCapacity { node, capacity }),
         ]),
+        Report::Disk { is_full } if nodes::full(view)?.contains(&node) == is_full => return Ok(Vec::new()),
+        Report::Disk { is_full } => Command::Nodes(nodes::Command::ReportDisk { node, is_full }),
         Report::StepDone { step, progress } => Command::Instances(instances::Command::Advance {
             fence: fence(step),
             progress,

@@ -25,6 +25,7 @@ pub(super) struct Choice {
 /// The rank of a node within its rack. The lowest is chosen.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Rank {
+    is_full: bool,
     is_takeover: bool,
     /// Whether the memory limits of its replicas would add up to more than it has.
     is_overcommitted: bool,
@@ -206,6 +207,7 @@ impl<'a> Placer<'a> {
         let limits_mib = usage.limits_mib + u64::from(process.memory_mib);
         let is_limited = process.memory_mib > 0 && !process.every_node;
         Ok(Rank {
+            is_full: self.nodes.full.contains(&node),
             is_takeover,
             is_overcommitted: is_limited
                 && self
@@ -245,7 +247,8 @@ impl<'a> Placer<'a> {
             )
         };
         let fits = |node: &NodeId| {
-            candidates.contains(node) && rank(*node, 0).is_ok_and(|it| !it.is_takeover || process.single)
+            candidates.contains(node)
+                && rank(*node, 0).is_ok_and(|it| !it.is_full && (!it.is_takeover || process.single))
         };
         if let Some(node) = familiar(app, process).find(fits) {
             return Choice {
@@ -296,6 +299,7 @@ impl<'a> Placer<'a> {
                 let (spread, rack) = (spreads.replicas[group.spread], racks.replicas[group.rack]);
                 Some((
                     (
+                        rank.is_full,
                         rank.is_takeover,
                         rank.is_overcommitted,
                         spread,

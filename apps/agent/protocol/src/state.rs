@@ -61,6 +61,7 @@ pub fn private_routes(app: &AppRoutes) -> AppRoutes {
         direct: app.direct.clone(),
         availability: app.availability,
         scale: app.scale,
+        auth: app.auth.clone(),
         exposure: Exposure {
             private: app.exposure.private,
             ..Exposure::default()

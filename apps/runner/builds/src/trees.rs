@@ -248,6 +248,17 @@ impl Builds {
         result.map(|()| tree)
     }
 
+    /// Frees the space of a build that was canceled. Its marker stays, in case a part of the tree does.
+    pub async fn discard_unfinished(&self, inputs: &Inputs) {
+        if let Ok(_alone) = self.locks.get(&Self::name(inputs)).try_lock_owned()
+            && self.marker(inputs).exists()
+        {
+            let tree = self.tree(inputs);
+            let _ = tokio::fs::remove_dir_all(tree.with_extension("home")).await;
+            let _ = tokio::fs::remove_dir_all(tree).await;
+        }
+    }
+
     async fn make_in(
         &self,
         work: &Path,

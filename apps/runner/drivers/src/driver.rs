@@ -98,6 +98,11 @@ pub trait Driver: Send + Sync + 'static {
         Box::pin(async { None })
     }
 
+    /// The disk space that an instance occupies outside of the node's directories.
+    fn layer_bytes<'a>(&'a self, _id: &'a InstanceId) -> BoxFuture<'a, Option<u64>> {
+        Box::pin(async { None })
+    }
+
     /// Where an instance listens and how busy it is, to diagnose a failing start.
     fn activity<'a>(&'a self, _id: &'a InstanceId) -> BoxFuture<'a, Activity> {
         Box::pin(async { Activity::default() })

@@ -294,6 +294,10 @@ impl Registry {
         (used > mib).then(|| format!("exceeded its memory limit: {used} MiB in use (maximum {mib} MiB)"))
     }
 
+    pub async fn layer_bytes(&self, id: &InstanceId) -> Option<u64> {
+        self.owner(id).await?.layer_bytes(id).await
+    }
+
     pub async fn activity(&self, id: &InstanceId) -> Activity {
         match self.owner(id).await {
             Some(driver) => driver.activity(id).await,

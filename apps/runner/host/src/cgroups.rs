@@ -1,11 +1,12 @@
 //! Limits the CPU, memory and processes of each team with a control group below the node's own (cgroups(7), v1 and v2).
 
+use nix::unistd::Uid;
 use procfs::process::Process;
 use rustix::fs::getxattr;
 use serde::{Deserialize, Serialize};
 use std::fs::{self, Permissions};
 use std::io;
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::OnceLock;
 
@@ -236,6 +237,9 @@ fn enable(group: &Path, root: &Path, controller: &str) -> io::Result<()> {
     let is_delegated = ["user.delegate", "trusted.delegate"]
         .iter()
         .any(|name| getxattr(group, *name, &mut [0; 8]).is_ok());
+    // Before version 251, systemd shows delegation to an unprivileged service only by giving it the group.
+    let own = Uid::effective();
+    let is_delegated = is_delegated || (!own.is_root() && fs::metadata(group)?.uid() == own.as_raw());
     let available = fs::read_to_string(group.join("cgroup.controllers"))?;
     // systemd can no longer start processes in a group that has been divided without its consent.
     if !(is_delegated || group == root) || !available.split_whitespace().any(|name| name == controller) {

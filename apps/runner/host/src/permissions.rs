@@ -17,7 +17,14 @@ use std::path::Path;
 use std::sync::{Mutex, Once, PoisonError};
 
 /// The subfolders of the deployments folder that the user of apps can reach.
-const OPEN: [&str; 5] = ["builds", "instances", CACHES, READERS_HOME, RUNTIMES];
+const OPEN: [&str; 6] = [
+    "builds",
+    "instances",
+    CACHES,
+    READERS_HOME,
+    RUNTIMES,
+    crate::private_tmp::DIRECTORY,
+];
 /// The language runtimes of apps that run outside of containers.
 pub const RUNTIMES: &str = "runtimes";
 /// What the builds of each app keep for the next.

@@ -3,7 +3,7 @@
 //! A process can exit between any two reads, so a process that cannot be read counts as gone.
 
 use nix::sys::signal::Signal;
-use procfs::process::{LimitValue, Process, Stat};
+use procfs::process::{Process, Stat};
 use procfs::{Current, Meminfo};
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -82,7 +82,7 @@ pub struct MarkedProcess {
 }
 
 impl MarkedProcess {
-    fn of(process: &Process, value: String) -> Option<Self> {
+    pub(crate) fn of(process: &Process, value: String) -> Option<Self> {
         let stat = living_stat(process)?;
         Some(MarkedProcess {
             process: Pid {
@@ -114,22 +114,6 @@ fn after_prefix(process: &Process, prefix: &str) -> Option<String> {
     let value = process.environ().ok()?.remove(OsStr::new(name))?;
     let rest = value.as_bytes().strip_prefix(start.as_bytes())?;
     Some(String::from_utf8_lossy(rest).into_owned())
-}
-
-/// The living processes of an instance: those that have `mark` in their environment, and those that inherited `limit` as
-/// the soft limit of their real-time run.
-pub fn of_instance(mark: &str, limit: u64) -> Vec<MarkedProcess> {
-    let is_marked = |process: &Process| after_prefix(process, mark).is_some_and(|rest| rest.is_empty());
-    let inherits = |process: &Process| {
-        let soft_limit = process
-            .limits()
-            .map(|limits| limits.max_realtime_timeout.soft_limit);
-        matches!(soft_limit, Ok(LimitValue::Value(value)) if value == limit)
-    };
-    all()
-        .filter(|process| is_marked(process) || inherits(process))
-        .filter_map(|process| MarkedProcess::of(&process, String::new()))
-        .collect()
 }
 
 #[cfg(test)]

@@ -1,7 +1,8 @@
-//! Gives each team a Unix user and a control group of its own.
+//! Gives each team a Unix user, a `/tmp` and a control group of its own.
 
 use crate::cgroups::{Cgroups, Limits};
 use crate::files::write_in_place;
+use crate::private_tmp;
 use crate::user::{Mount, User, UserError};
 use nix::unistd::{Gid, Group, Uid, User as Entry};
 use serde::{Deserialize, Serialize};
@@ -26,7 +27,9 @@ pub struct Team {
 
 #[derive(Debug)]
 pub struct TeamUsers {
-    uids: RangeInclusive<u32>,
+    pub uids: RangeInclusive<u32>,
+    /// The directory of the apps' data.
+    data: PathBuf,
     /// The `apps` directory of the node.
     directory: PathBuf,
     pub cgroups: Arc<Cgroups>,
@@ -35,8 +38,9 @@ pub struct TeamUsers {
 }
 
 impl TeamUsers {
-    pub fn new(uids: RangeInclusive<u32>, directory: PathBuf, cgroups: Cgroups) -> Self {
+    pub fn new(uids: RangeInclusive<u32>, directory: PathBuf, data: PathBuf, cgroups: Cgroups) -> Self {
         TeamUsers {
+            data,
             uids,
             directory,
             cgroups: Arc::new(cgroups),
@@ -53,18 +57,28 @@ impl TeamUsers {
             Some(self.uid(team)?)
         };
         let (team, directory, cgroups) = (team.clone(), self.directory.clone(), Arc::clone(&self.cgroups));
+        let data = self.data.clone();
         let prepare = move || {
-            let (user, accounts) = match uid {
-                Some(uid) => create(&team.name, uid, &directory)?,
+            let (user, mounts) = match uid {
+                Some(uid) => {
+                    let (user, mut mounts) = create(&team.name, uid, &directory)?;
+                    mounts.extend(private_tmp::prepare(
+                        &directory,
+                        team.number,
+                        uid,
+                        &[&directory, &data],
+                    )?);
+                    (user, mounts)
+                }
                 None => (default, Vec::new()),
             };
-            Ok::<_, UserError>((user, accounts, cgroups.apply(&team.name, team.limits).joins))
+            Ok::<_, UserError>((user, mounts, cgroups.apply(&team.name, team.limits).joins))
         };
-        let (mut user, accounts, joins) = tokio::task::spawn_blocking(prepare)
+        let (mut user, mounts, joins) = tokio::task::spawn_blocking(prepare)
             .await
             .map_err(io::Error::other)??;
-        if !accounts.is_empty() {
-            let listed = accounts
+        if !mounts.is_empty() {
+            let listed = mounts
                 .into_iter()
                 .fold(user.clone(), |user, (file, target)| user.seeing(file, target));
             if *self.may_mount.get_or_init(|| try_mounts(&listed)).await {
@@ -89,8 +103,8 @@ async fn try_mounts(user: &User) -> bool {
     if let Err(why) = &tried {
         tracing::warn!(
             why,
-            "the users of teams have no entry in /etc/passwd, which programs such as PostgreSQL require; allow user \
-             namespaces, or create an account named `onward-TEAM` for each team's user ID"
+            "teams share /tmp, and their users have no entry in /etc/passwd, which programs such as PostgreSQL require; \
+             allow user namespaces, or create an account named `onward-TEAM` for each team's user ID"
         );
     }
     tried.is_ok()
@@ -132,7 +146,7 @@ fn create(team: &str, uid: u32, directory: &Path) -> Result<(User, Vec<Mount>), 
             let file = directory.join(format!("instances/.{kind}-{uid}"));
             let text = format!("{}\n{line}\n", fs::read_to_string(target)?.trim_end());
             write_in_place(&file, &text, &user)?;
-            files.push((file, target));
+            files.push((file, target.into()));
         }
     }
     Ok((user, files))

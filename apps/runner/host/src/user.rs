@@ -28,13 +28,13 @@ const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
 /// The capability to listen on ports below 1024, which apps keep where the server has it.
 const NET_BIND_SERVICE: u64 = 1 << 10;
 /// Mounts each file over the path that follows it, and runs the command after `--`.
-const MOUNT: &str = r#"while [ "$1" != -- ]; do PATH=/usr/bin:/bin mount -n --bind "$1" "$2" || exit; shift 2; done; shift; exec "$@""#;
+const MOUNT: &str = r#"while [ "$1" != -- ]; do PATH=/usr/bin:/bin mount -n --rbind "$1" "$2" || exit; shift 2; done; shift; exec "$@""#;
 /// Joins the control group of each `cgroup.procs` file, and runs the command after `--`.
 const JOIN: &str = r#"while [ "$1" != -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@""#;
 pub const HOSTS: &str = "/etc/hosts";
 
-/// A file, and the path at which a program sees it.
-pub(crate) type Mount = (PathBuf, &'static str);
+/// A file or a directory, and the path at which a program sees it.
+pub(crate) type Mount = (PathBuf, PathBuf);
 
 /// Why builds and apps cannot run.
 #[derive(Debug, thiserror::Error)]
@@ -168,18 +168,22 @@ impl User {
         }
     }
 
+    pub fn uid(&self) -> u32 {
+        self.uid.as_raw()
+    }
+
     pub fn is_own(&self) -> bool {
         self.uid == Uid::effective()
     }
 
     /// The same user, whose programs see `file` at the path `target`.
-    pub fn seeing(mut self, file: PathBuf, target: &'static str) -> User {
-        self.mounts.push((file, target));
+    pub fn seeing(mut self, file: PathBuf, target: impl Into<PathBuf>) -> User {
+        self.mounts.push((file, target.into()));
         self
     }
 
     pub fn sees_names(&self) -> bool {
-        self.mounts.iter().any(|(_, target)| *target == HOSTS)
+        self.mounts.iter().any(|(_, target)| target == Path::new(HOSTS))
     }
 
     /// The same user, whose programs run in the control groups of these `cgroup.procs` files.
@@ -229,7 +233,7 @@ impl User {
         let pairs = self
             .mounts
             .iter()
-            .flat_map(|(file, target)| [file.to_string_lossy().into_owned(), (*target).to_owned()]);
+            .flat_map(|(file, target)| [file, target].map(|path| path.to_string_lossy().into_owned()));
         let mount = [words(&["--mount", "--propagation=slave"]), shell(MOUNT, pairs)].concat();
         match Uid::effective().is_root() {
             true => [words(&["unshare"]), mount, self.switch()].concat(),

@@ -1,6 +1,6 @@
-//! Measures the directories of an app on any node, when someone lists them. Sizes change too often for the log.
+//! Measures the directories of an app, or the disks, of any node when someone lists them. Sizes change too often for the log.
 
-use onward_node::{Members, Serve, Stream};
+use onward_node::{DiskReport, Live, Members, Serve, Stream};
 use onward_runner_host::data::{Store, measure};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
@@ -14,6 +14,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 const SERVICE: &str = "data-usage";
+const DISKS_SERVICE: &str = "disks";
 const MEASURE_TIME: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_BYTES_MAX: u32 = 1 << 20;
@@ -23,11 +24,12 @@ pub struct DataUsage {
     members: Arc<dyn Members>,
     node: NodeId,
     store: Store,
+    disks: Live<DiskReport>,
 }
 
 impl DataUsage {
     /// Also serves the requests of other nodes.
-    pub fn new(members: Arc<dyn Members>, node: NodeId, store: Store) -> Self {
+    pub fn new(members: Arc<dyn Members>, node: NodeId, store: Store, disks: Live<DiskReport>) -> Self {
         let served = store.clone();
         let serve: Serve = Arc::new(move |stream| {
             let store = served.clone();
@@ -37,7 +39,27 @@ impl DataUsage {
             })
         });
         members.serve(SERVICE, serve);
-        DataUsage { members, node, store }
+        let served = disks.clone();
+        let serve: Serve = Arc::new(move |mut stream| {
+            let report = serde_json::to_vec(&*served.get()).expect("a report is JSON");
+            Box::pin(async move { drop(timeout(REQUEST_TIMEOUT, send(&mut stream, &report)).await) })
+        });
+        members.serve(DISKS_SERVICE, serve);
+        DataUsage {
+            members,
+            node,
+            store,
+            disks,
+        }
+    }
+
+    /// `None` if the node does not respond.
+    pub async fn disks(&self, node: NodeId) -> Option<DiskReport> {
+        if node == self.node {
+            return Some(DiskReport::clone(&self.disks.get()));
+        }
+        let request = async { receive(&mut self.members.connect(node, DISKS_SERVICE).await?).await };
+        serde_json::from_slice(&timeout(REQUEST_TIMEOUT, request).await.ok()?.ok()?).ok()
     }
 
     /// The usage of an app's directories on a node, by their IDs. It is empty if the node does not respond.

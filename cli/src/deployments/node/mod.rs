@@ -2,6 +2,7 @@
 
 mod agent;
 pub(crate) mod data;
+mod disks;
 mod pool;
 
 pub(crate) use pool::cost_range;
@@ -27,6 +28,9 @@ commands! {
         /// List nodes and the apps running on them
         #[command(visible_alias = "ls", after_help = examples!["node list"])]
         List(()) => list,
+        /// Show the free space of the disks that nodes use for apps
+        #[command(after_help = examples!["node disks"])]
+        Disks(()) => disks::list,
         /// Create a one-time token with which a machine joins as an agent
         #[command(after_help = examples!["node invite --builder", "node invite --name edge-1 --ingress --label zone=dmz", "node invite --replaces worker-3"])]
         Invite(agent::Invite) => agent::invite,

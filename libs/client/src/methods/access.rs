@@ -52,6 +52,12 @@ impl Client {
         self.call(call).await
     }
 
+    /// Revokes a token, and all sessions and tokens that stem from the same person.
+    pub async fn token_revoke_person(&self, name: &str) -> Answer<Dependents> {
+        self.call(TOKEN_REVOKE.with(&[&name])?.query("person", "true"))
+            .await
+    }
+
     /// Lists the open invitations of servers and agents.
     pub async fn invitation_list(&self) -> Answer<Invitations> {
         self.read_present(INVITATION_LIST.call()).await

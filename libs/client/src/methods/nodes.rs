@@ -1,17 +1,23 @@
 //! Nodes, for clients.
 
 use crate::endpoints::{
-    KUBERNETES_SET, NODE_DRAIN, NODE_INVITE, NODE_LABEL, NODE_LIST, NODE_REMOVE, NODE_RESUME, NODE_SET_ROLES,
+    KUBERNETES_SET, NODE_DISKS, NODE_DRAIN, NODE_INVITE, NODE_LABEL, NODE_LIST, NODE_REMOVE, NODE_RESUME,
+    NODE_SET_ROLES,
 };
 use crate::transport::{Answer, Client, Done};
 use crate::wire::kubernetes;
-use crate::wire::nodes::{Invite, Invited, Labels, Nodes, Roles};
+use crate::wire::nodes::{Disks, Invite, Invited, Labels, Nodes, Roles};
 
 /// Nodes as places for apps.
 impl Client {
     /// Lists nodes with their apps, labels and drain state.
     pub async fn node_list(&self) -> Answer<Nodes> {
         self.read(NODE_LIST.call()).await
+    }
+
+    /// Reads the free space of a node's file systems.
+    pub async fn node_disks(&self, node: u64) -> Answer<Disks> {
+        self.read_present(NODE_DISKS.with(&[&node])?).await
     }
 
     /// Creates a one-time join token for an agent.

@@ -1,11 +1,11 @@
 //! Teams, for clients.
 
 use crate::endpoints::{
-    APP_SHARE, APP_UNSHARE, TEAM_ASSIGN, TEAM_DEFAULTS_GET, TEAM_DEFAULTS_SET, TEAM_DELETE, TEAM_GET,
-    TEAM_LIST, TEAM_SET,
+    APP_SHARE, APP_UNSHARE, TEAM_ASSIGN, TEAM_DEFAULTS_GET, TEAM_DEFAULTS_SET, TEAM_DELETE, TEAM_DISK_USAGE,
+    TEAM_GET, TEAM_LIST, TEAM_POLICY_SET, TEAM_PURGE, TEAM_RESUME, TEAM_SET, TEAM_SUSPEND, TEAM_TERMS_SET,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
-use crate::wire::teams::{Assign, Defaults, Quota, Team};
+use crate::wire::teams::{Assign, Defaults, DiskUsage, Policy, Quota, Team, Terms};
 
 /// Teams.
 impl Client {
@@ -50,5 +50,35 @@ impl Client {
     pub async fn app_share(&self, app: &str, team: &str, is_shared: bool) -> Done {
         let endpoint = if is_shared { APP_SHARE } else { APP_UNSHARE };
         self.call(endpoint.with(&[&app, &team])?).await
+    }
+
+    /// Replaces a team's disk quota and end date.
+    pub async fn team_set_terms(&self, name: &str, terms: &Terms) -> Done {
+        self.call(TEAM_TERMS_SET.with(&[&name])?.json(terms)).await
+    }
+
+    /// Replaces the rules for all teams.
+    pub async fn team_set_policy(&self, policy: &Policy) -> Done {
+        self.call(TEAM_POLICY_SET.call().json(policy)).await
+    }
+
+    /// Reads what a team with a disk quota occupies on each node.
+    pub async fn team_disk_usage(&self, name: &str) -> Answer<DiskUsage> {
+        self.read_present(TEAM_DISK_USAGE.with(&[&name])?).await
+    }
+
+    /// Stops a team's apps, and rejects its tokens.
+    pub async fn team_suspend(&self, name: &str) -> Done {
+        self.call(TEAM_SUSPEND.with(&[&name])?).await
+    }
+
+    /// Ends a team's suspension, and cancels what remains of its deletion.
+    pub async fn team_resume(&self, name: &str) -> Done {
+        self.call(TEAM_RESUME.with(&[&name])?).await
+    }
+
+    /// Starts deleting a team with everything that it owns. The team exists until that is complete.
+    pub async fn team_purge(&self, name: &str) -> Done {
+        self.call(TEAM_PURGE.with(&[&name])?).await
     }
 }

@@ -284,6 +284,32 @@ pub enum Event {
     TeamDefaultsSet {
         quota: Quota,
     },
+    /// A team's disk quota or end date was changed.
+    TeamTermsSet {
+        name: String,
+        terms: super::teams::Terms,
+    },
+    /// The rules for all teams were changed.
+    TeamPolicySet {
+        policy: super::teams::Policy,
+    },
+    /// A team was suspended.
+    TeamSuspended {
+        name: String,
+    },
+    /// A team's suspension ended.
+    TeamResumed {
+        name: String,
+    },
+    /// The deletion of a team with all its contents was requested.
+    TeamDeletionRequested {
+        name: String,
+    },
+    /// A member created a token, which the team's members can list and revoke.
+    TokenGivenToTeam {
+        name: String,
+        team: String,
+    },
     /// An app, secret or file name was assigned to a team.
     Assigned {
         object: String,

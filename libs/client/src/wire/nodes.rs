@@ -161,3 +161,31 @@ pub struct Roles {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub builder: Option<bool>,
 }
+
+/// The file systems that a node uses for apps.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = NodeDisks)]
+pub struct Disks {
+    /// The ID of the node.
+    pub node: u64,
+    /// Empty if the node does not respond.
+    pub file_systems: Vec<FileSystem>,
+}
+
+/// The space on one file system.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = NodeFileSystem)]
+pub struct FileSystem {
+    /// One of the node's directories on this file system.
+    pub directory: String,
+    pub free_bytes: u64,
+    pub total_bytes: u64,
+    /// The free space below which the node stops apps that keep writing.
+    pub reserve_bytes: u64,
+    /// Null if the file system has no fixed number of inodes.
+    pub free_inodes: Option<u64>,
+    /// Whether space or inodes are below the reserve.
+    pub nearly_full: bool,
+}

@@ -64,6 +64,9 @@ pub struct Summary {
     pub files: Space,
     /// The number of site settings that differ from their defaults.
     pub settings: u64,
+    /// The nodes on which a disk that apps use is nearly full.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub full_nodes: Vec<u64>,
 }
 
 /// A problem that needs an operator's attention.

@@ -1,5 +1,6 @@
 //! Teams and their quotas.
 
+use super::common::Time;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use utoipa::ToSchema;
@@ -68,6 +69,18 @@ pub struct Team {
     pub alarms: Vec<String>,
     /// The revision at which the quota last changed.
     pub modified: u64,
+    /// The disk quota and the end date that are set for this team.
+    #[serde(default)]
+    pub terms: Terms,
+    /// The disk quota in force on each node, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub effective_disk_mib: Option<u64>,
+    /// Whether the team's apps are stopped and its tokens are rejected.
+    #[serde(default)]
+    pub suspended: bool,
+    /// Whether the team is being deleted with everything that it owns.
+    #[serde(default)]
+    pub deleting: bool,
 }
 
 /// The site's defaults for teams.
@@ -77,6 +90,8 @@ pub struct Team {
 pub struct Defaults {
     /// The limits of teams that do not set their own.
     pub quota: Quota,
+    #[serde(default)]
+    pub policy: Policy,
 }
 
 /// Moves objects to a team, or reserves free names for it.
@@ -86,4 +101,41 @@ pub struct Defaults {
 pub struct Assign {
     /// The objects, each as `app/NAME`, `secret/NAME` or `file/NAME`.
     pub objects: Vec<String>,
+}
+
+/// A team's disk quota and end date.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+#[schema(as = TeamTerms)]
+pub struct Terms {
+    /// The maximum size of the team's data, builds, caches, logs and temporary files on each node, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_mib: Option<u64>,
+    /// When the team is suspended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ends_at: Option<Time>,
+}
+
+/// The rules for all teams.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[serde(deny_unknown_fields)]
+#[schema(as = TeamPolicy)]
+pub struct Policy {
+    /// The disk quota of teams that do not set their own, in MiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_mib: Option<u64>,
+    /// Whether connections between teams are refused rather than reported. If omitted, it keeps its value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub isolate_network: Option<bool>,
+}
+
+/// What counts against a team's disk quota.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = TeamDiskUsage)]
+pub struct DiskUsage {
+    /// By the ID of each node with replicas or data of the team. Null if the node does not respond, or the team has no disk quota.
+    pub bytes_by_node: BTreeMap<String, Option<u64>>,
 }

@@ -9,7 +9,7 @@ import { ask } from "../parts/dialog.js";
 import { readWhy, why } from "../parts/events.js";
 import { sortable } from "../parts/list.js";
 import { cores, mebibytes, usage, usageColumn } from "../parts/meter.js";
-import { button, columns, facts, heading, link, name, section, state } from "../parts/widgets.js";
+import { button, columns, facts, heading, link, name, section, state, when } from "../parts/widgets.js";
 import { absent } from "./timeline.js";
 
 /** @typedef {Schemas["Team"]} Team */
@@ -60,9 +60,15 @@ export const teams = page({
 export const team = page({
   ...COMMON,
   title: ({ name }) => name,
-  load: ({ name }) => Promise.all([find("/v1/teams/{team}", { team: name }), readAlarms(500), readWhy(`team/${name}`)]),
+  load: ({ name }) =>
+    Promise.all([
+      find("/v1/teams/{team}", { team: name }),
+      find("/v1/teams/{team}/disk-usage", { team: name }),
+      readAlarms(500),
+      readWhy(`team/${name}`),
+    ]),
 
-  view([team, alarms, story], at) {
+  view([team, disks, alarms, story], at) {
     if (!team) return absent(at, story);
     const objects = team.objects.map((object) => object.split(/\/(.*)/s));
     const owned = sortable(
@@ -72,7 +78,10 @@ export const team = page({
       "The team has no apps, secrets or files.",
     );
     const { domains, containers_only, processes } = team.effective_quota;
+    const used = Object.values(disks?.bytes_by_node ?? {}).map((bytes) => Math.ceil((bytes ?? 0) / 2 ** 20));
     const rules = facts({
+      "Disk on its fullest node": team.effective_disk_mib && usage(Math.max(0, ...used), team.effective_disk_mib, mebibytes),
+      Ends: team.terms?.ends_at && when(team.terms.ends_at),
       Domains: domains?.join(", "),
       "Containers only": containers_only && "yes",
       "Processes per machine": processes,
@@ -80,7 +89,7 @@ export const team = page({
     return [
       heading(
         name(team.name),
-        null,
+        team.suspended && state(team.deleting ? "deleting" : "suspended", "fair"),
         team.name !== "default" && mayWrite("team", team.name) && button("Edit quota", () => edit(team)),
       ),
       alarmList(alarms.items.filter((alarm) => alarm.team === team.name).slice(0, 10)),

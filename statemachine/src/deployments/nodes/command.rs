@@ -27,6 +27,8 @@ pub enum Command {
     Forget { node: NodeId },
     /// A node reports what replicas can reserve on it. From feature level 11 on.
     ReportCapacity { node: NodeId, capacity: Capacity },
+    /// A node reports whether a disk that apps use is nearly full. From feature level 12 on.
+    ReportDisk { node: NodeId, is_full: bool },
 }
 
 impl Properties for Command {
@@ -38,6 +40,7 @@ impl Properties for Command {
         match self {
             Command::Forget { .. } => deployments::agents::FEATURE_LEVEL,
             Command::ReportCapacity { .. } => deployments::apps::SCALING_FEATURE_LEVEL,
+            Command::ReportDisk { .. } => DISKS_FEATURE_LEVEL,
             _ => deployments::FEATURE_LEVEL,
         }
     }
@@ -70,6 +73,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     | Command::SetLabels { node, .. }
     | Command::ReportOffer { node, .. }
     | Command::ReportCapacity { node, .. }
+    | Command::ReportDisk { node, .. }
     | Command::Forget { node }) = command;
     if node.0 == 0 {
         return Err(Stop::Refuse(Refusal::NoNode));
@@ -120,7 +124,11 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         Command::Forget { node } if is_drained || PLACES.contains(view, &node.0)? => {
             Accepted::event(Event::Forgotten { node: *node })
         }
+        &Command::ReportDisk { node, is_full } if FULL.contains(view, &node.0)? != is_full => {
+            Accepted::event(Event::DiskReported { node, is_full })
+        }
         Command::Drain { .. }
+        | Command::ReportDisk { .. }
         | Command::Resume { .. }
         | Command::ReportCapacity { .. }
         | Command::Forget { .. } => Accepted::unchanged(),

@@ -32,6 +32,10 @@ pub enum Event {
         node: NodeId,
         capacity: Capacity,
     },
+    DiskReported {
+        node: NodeId,
+        is_full: bool,
+    },
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
@@ -50,7 +54,13 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             DRAINED.delete(txn, &node.0);
             PLACES.delete(txn, &node.0);
             CAPACITIES.delete(txn, &node.0);
+            // Below the level of this table, a deletion would change the hash that replicas compare.
+            if FULL.contains(txn, &node.0)? {
+                FULL.delete(txn, &node.0);
+            }
         }
+        Event::DiskReported { node, is_full: true } => FULL.put(txn, &node.0, &()),
+        Event::DiskReported { node, is_full: false } => FULL.delete(txn, &node.0),
         Event::CapacityReported { node, capacity } => CAPACITIES.put(txn, &node.0, capacity),
         Event::Relabelled { node, labels } => {
             let known = PLACES.get(txn, &node.0)?.unwrap_or_default();

@@ -6,7 +6,7 @@
 //! Users label nodes, for apps that run only on some of them. Each node reports its offer: containers, plain processes,
 //! memory.
 //!
-//! Owns the `drained nodes`, `node places` and `node capacities` tables. Limits: [`LABELS_MAX`].
+//! Owns the `drained nodes`, `full nodes`, `node places` and `node capacities` tables. Limits: [`LABELS_MAX`].
 
 mod check;
 mod command;
@@ -23,5 +23,6 @@ pub use exclusions::{Exclusion, Exclusions};
 pub use fit::{Requirements, Runtime};
 pub(crate) use types::TABLES;
 pub use types::{
-    Capacity, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained, labels, places,
+    Capacity, DISKS_FEATURE_LEVEL, Drained, LABELS_MAX, NodeProfile, Offer, capacities, capacity, drained,
+    full, labels, places,
 };

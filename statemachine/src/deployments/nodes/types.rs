@@ -101,8 +101,18 @@ pub fn drained(view: &dyn View) -> Result<BTreeMap<NodeId, Drained>, Fault> {
     Ok(rows.into_iter().map(|(node, row)| (NodeId(node), row)).collect())
 }
 
+/// The feature level from which nodes report a nearly full disk.
+pub const DISKS_FEATURE_LEVEL: u32 = 12;
+
+/// The nodes whose disk is nearly full.
+pub fn full(view: &dyn View) -> Result<BTreeSet<NodeId>, Fault> {
+    let rows = FULL.list(view, &Range::all(), usize::MAX)?;
+    Ok(rows.into_iter().map(|(node, ())| NodeId(node)).collect())
+}
+
+pub(super) const FULL: Table<u64, ()> = Table::new(keys::FULL_NODES, "full nodes");
 pub(super) const DRAINED: Table<u64, Drained> = Table::new(keys::DRAINED_NODES, "drained nodes");
 pub(super) const PLACES: Table<u64, NodeProfile> = Table::new(keys::NODE_PLACES, "node places");
 pub(super) const CAPACITIES: Table<u64, Capacity> = Table::new(keys::NODE_CAPACITIES, "node capacities");
 
-pub(crate) const TABLES: Tables = &[&DRAINED, &PLACES, &CAPACITIES];
+pub(crate) const TABLES: Tables = &[&DRAINED, &PLACES, &CAPACITIES, &FULL];

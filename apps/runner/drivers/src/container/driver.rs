@@ -63,6 +63,20 @@ impl Driver for ContainerDriver {
         })
     }
 
+    fn layer_bytes<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, Option<u64>> {
+        Box::pin(async move {
+            let name = self.name(id);
+            let options = bollard::query_parameters::InspectContainerOptions { size: true };
+            let found = self
+                .shared
+                .engine
+                .ask("cannot measure the container", async |docker| {
+                    docker.inspect_container(&name, Some(options)).await
+                });
+            found.await.ok()?.size_rw?.try_into().ok()
+        })
+    }
+
     fn forget<'a>(&'a self, id: &'a InstanceId) -> BoxFuture<'a, ()> {
         Box::pin(async move {
             if let Err(error) = self.store_databases(id).await {

@@ -65,7 +65,7 @@ struct Shared {
     scope: String,
     seen: Mutex<BTreeMap<InstanceId, ObservedContainer>>,
     tracker: Tracker,
-    gateways: Live<Vec<Ipv4Net>>,
+    gateways: Live<BTreeMap<Name, Ipv4Net>>,
     /// Held while `gateways` is brought up to date.
     listing: tokio::sync::Mutex<()>,
     /// Held while a network is made.
@@ -149,7 +149,7 @@ impl ContainerDriver {
             shared: Arc::new(Shared {
                 seen: Mutex::new(seen.collect()),
                 tracker: Tracker::new(),
-                gateways: Live::new(Vec::new()),
+                gateways: Live::default(),
                 listing: tokio::sync::Mutex::default(),
                 making: tokio::sync::Mutex::default(),
                 engine,

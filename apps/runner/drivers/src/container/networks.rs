@@ -6,6 +6,7 @@ use bollard::models::{Ipam, IpamConfig, NetworkCreateRequest};
 use bollard::query_parameters::{InspectNetworkOptions, ListNetworksOptionsBuilder};
 use ipnet::Ipv4Net;
 use onward_node::Live;
+use onward_statemachine::deployments::apps::Name;
 use std::collections::{BTreeMap, HashMap};
 
 /// The prefix of an app's network: room for 125 containers.
@@ -16,8 +17,8 @@ const POOL_PREFIX: u8 = 20;
 const TRIES: usize = 20;
 
 impl ContainerDriver {
-    /// The networks of this node, each with the address of its gateway.
-    pub fn gateways(&self) -> Live<Vec<Ipv4Net>> {
+    /// The network of each app on this node, with the address of its gateway.
+    pub fn gateways(&self) -> Live<BTreeMap<Name, Ipv4Net>> {
         self.shared.gateways.clone()
     }
 
@@ -38,7 +39,11 @@ impl ContainerDriver {
             .into_iter()
             .filter_map(|network| Some((network.name?, network.ipam?.config?.iter().find_map(gateway)?)));
         let found: BTreeMap<_, _> = found.collect();
-        self.shared.gateways.set(found.values().copied().collect());
+        let prefix = self.network(&Name(String::new()));
+        let by_app = found
+            .iter()
+            .filter_map(|(name, network)| Some((Name(name.strip_prefix(&prefix)?.to_owned()), *network)));
+        self.shared.gateways.set(by_app.collect());
         Ok(found)
     }
 

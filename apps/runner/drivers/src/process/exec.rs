@@ -10,6 +10,7 @@ use onward_node::{CommandEvent, Input, RunningCommand, Terminal};
 use onward_runner_host::environment;
 use onward_runner_host::files::{copy_tree, remove_tree};
 use onward_runner_host::launch::{self, Launch};
+use onward_runner_host::marks::{COMMAND as MARK, Mark, Scan};
 use onward_runner_host::pipe::{Ends, pipe};
 use onward_runner_host::processes;
 use onward_runner_host::user::User;
@@ -28,8 +29,6 @@ use tokio::process::{Child, ChildStdin, Command};
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
-/// The variable that marks the processes of such a command.
-const MARK: &str = "ONWARD_COMMAND";
 /// The name prefix of the folders of commands that run without an instance.
 const FOLDER: &str = "run-";
 /// How long a command may take to end after its terminal was hung up.
@@ -356,8 +355,9 @@ async fn watch(
         status = child.wait() => status,
         () = unwanted => {
             // A shell at a terminal heeds only the first, and what a daemon starts often only the second.
+            let processes = marked(&mark).await;
             for hint in [Signal::SIGHUP, Signal::SIGTERM] {
-                signal(&marked(&mark).await, hint);
+                signal(&processes, hint);
             }
             match tokio::time::timeout(HANG_UP, child.wait()).await {
                 Ok(status) => status,
@@ -387,10 +387,8 @@ fn exit_code(status: std::process::ExitStatus) -> i32 {
 }
 
 async fn marked(mark: &str) -> Vec<processes::MarkedProcess> {
-    let prefix = format!("{MARK}={mark}");
-    tokio::task::spawn_blocking(move || processes::marked(&prefix))
-        .await
-        .unwrap_or_default()
+    let scan = Scan::shared().await.unwrap_or_default();
+    scan.with(&[Mark::Command(mark.to_owned())])
 }
 
 /// Resolves when the instance has ended that a command runs beside.

@@ -31,6 +31,7 @@ use onward_runner_host::instance::instances_in;
 use onward_runner_host::launch::Launch;
 use onward_runner_host::limits::OOM_SCORE_ADJ;
 use onward_runner_host::logs::with_output;
+use onward_runner_host::marks::{INSTANCE as MARK, Mark, Scan};
 use onward_runner_host::processes::{self, Pid};
 use onward_statemachine::deployments::instances::Process;
 use onward_statemachine::mutant::{self, Mutant};
@@ -67,8 +68,6 @@ while kill -0 "$child" 2>/dev/null; do wait "$child"; status=$?; done
 printf '%s\n' "$status" >"$2.new" && mv "$2.new" "$2"
 "#;
 
-/// The variable that marks the processes of an instance.
-const MARK: &str = "ONWARD_INSTANCE";
 /// With this variable, only the command's own process group gets the stop signal at first, as in a container.
 pub const STOPS_CHILDREN: &str = "ONWARD_STOPS_CHILDREN";
 /// The file in an instance's directory that records this.
@@ -161,11 +160,12 @@ impl ProcessDriver {
         processes_of(&format!("{}{id}", self.scope))
     }
 
-    /// The same on a blocking thread, because a search reads all of `/proc`.
+    /// The same without blocking.
     async fn search(&self, id: &InstanceId) -> Result<Vec<processes::MarkedProcess>, DriverError> {
-        let mark = format!("{}{id}", self.scope);
-        let found = tokio::task::spawn_blocking(move || processes_of(&mark)).await;
-        found.map_err(|_| DriverError::KillFailed { id: id.clone() })
+        let scan = Scan::shared()
+            .await
+            .map_err(|_| DriverError::KillFailed { id: id.clone() })?;
+        Ok(scan.with(&marks(&format!("{}{id}", self.scope))))
     }
 
     /// The copy of the built tree that an instance runs in.
@@ -472,7 +472,11 @@ fn on_disk(folder: &Path) -> Vec<InstanceId> {
 
 /// Every living process of the instance with this mark.
 fn processes_of(mark: &str) -> Vec<processes::MarkedProcess> {
-    processes::of_instance(&format!("{MARK}={mark}"), inherited_mark(mark))
+    Scan::now().with(&marks(mark))
+}
+
+fn marks(mark: &str) -> [Mark; 2] {
+    [Mark::Instance(mark.to_owned()), Mark::Limit(inherited_mark(mark))]
 }
 
 /// Ends those of these instances that have a record below `folder`.

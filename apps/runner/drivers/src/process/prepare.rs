@@ -1,15 +1,17 @@
 //! Preparing the start of an instance: its folder and that of its app are made, and a former member's instances of the
 //! app are stopped, since two must not write the same data.
 
-use super::{MARK, POLL, ProcessDriver, signal};
+use super::{POLL, ProcessDriver, signal};
 use crate::{DriverError, InstanceId, Order, Status, local};
 use nix::sys::signal::Signal;
 use onward_runner_host::data::Store;
 use onward_runner_host::files::{copy_tree, remove_tree};
 use onward_runner_host::instance::instances_in;
+use onward_runner_host::marks::Scan;
 use onward_runner_host::processes;
 use onward_runner_host::user::User;
 use onward_statemachine::deployments::apps::Name;
+use std::ffi::OsStr;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -67,19 +69,21 @@ impl ProcessDriver {
     /// Stops the instances of an app that a former member of this machine left running. The machine joined anew and still has
     /// the app's data, which two instances must not write.
     async fn end_predecessors(&self, app: &Name) {
-        let data = format!("DATA_DIR={}", self.data.of(app).display());
-        let instances = format!("{MARK}=");
+        let data = self.data.of(app);
         let give_up = Instant::now() + PREDECESSOR_GRACE;
         let mut asked = false;
         loop {
-            let mut left = processes::marked(&data);
-            left.retain(|found| found.value.is_empty());
-            if !left.is_empty() {
-                // This member's own instances stay, and so do programs that an operator runs on the data.
-                let mut others = processes::marked(&instances);
-                others.retain(|found| !found.value.starts_with(&self.scope));
-                left.retain(|found| others.iter().any(|other| other.process == found.process));
-            }
+            // This member's own instances stay, and so do programs that an operator runs on the data.
+            let mut left = Scan::shared()
+                .await
+                .unwrap_or_default()
+                .instances_outside(&self.scope);
+            left.retain(|found| {
+                let environment = processes::environment(found.process.pid).unwrap_or_default();
+                environment
+                    .get(OsStr::new("DATA_DIR"))
+                    .is_some_and(|it| *it == data)
+            });
             if left.is_empty() {
                 return;
             }

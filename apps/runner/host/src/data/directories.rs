@@ -113,7 +113,7 @@ pub fn measure(directory: &Path, deadline: Instant) -> Option<Usage> {
 
 impl Store {
     /// The paths of all directories by app, each in the order of their names. The one in place comes first.
-    pub(super) fn paths(&self) -> io::Result<BTreeMap<Name, Vec<(PathBuf, Kind)>>> {
+    pub fn paths(&self) -> io::Result<BTreeMap<Name, Vec<(PathBuf, Kind)>>> {
         let entries = match fs::read_dir(&self.folder) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
             entries => entries?,

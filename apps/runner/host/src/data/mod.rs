@@ -79,6 +79,10 @@ impl Store {
         self.folder.is_dir()
     }
 
+    pub fn directory(&self) -> &Path {
+        &self.folder
+    }
+
     /// The data folder of an app.
     pub fn of(&self, app: &Name) -> PathBuf {
         self.folder.join(&app.0)

@@ -228,6 +228,12 @@ pub enum Event {
         /// The node's reservable resources.
         capacity: Capacity,
     },
+    /// A disk that a node uses for apps became nearly full, or has enough space again.
+    NodeDiskReported {
+        /// The ID of the node.
+        node: u64,
+        nearly_full: bool,
+    },
     /// The labels, capabilities and drain state of a removed node were deleted.
     NodeForgotten {
         /// The ID of the node.

@@ -1,0 +1,231 @@
+//! Suspends teams at their end dates, and deletes teams with everything that they own.
+
+use onward_node::alarms::SiteAlarm;
+use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{self, DirectoryCommand, Order};
+use onward_statemachine::deployments::{addons, agents};
+use onward_statemachine::teams::{self, Object, Owned, Owners};
+use onward_statemachine::{Command, Fault, Millis, NodeId, Outcome, View, access, alarms, files, secrets};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// How long a deletion may take before it raises an alarm.
+const DELETION_MS: u64 = 120_000;
+
+pub(crate) struct TeamLifeCycle;
+
+/// The next commands of a deletion, and what else it waits for.
+#[derive(Default)]
+struct Steps {
+    commands: Vec<(Option<Object>, Command)>,
+    obstacles: Vec<String>,
+}
+
+impl Applier for TeamLifeCycle {
+    const NAME: &'static str = "team life cycle";
+    const ACTOR: &'static str = crate::ACTOR;
+    const SCOPE: Scope = Scope::Leader;
+    const REACH: Reach = Reach::Cluster;
+    const INTERVAL: Duration = Duration::from_secs(1);
+    const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
+
+    async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
+        for name in pass.read(|view| ended(view, pass.now())) {
+            pass.propose(Command::Teams(teams::Command::Suspend { name }))
+                .await?;
+        }
+        let servers = BTreeSet::from_iter(pass.status.members.iter().map(|member| member.id));
+        let deletions = pass.read(teams::deletions);
+        let mut alarms = Vec::new();
+        for (team, _) in &deletions {
+            let Steps {
+                commands,
+                mut obstacles,
+            } = pass.read(|view| next_steps(view, team, &servers));
+            for (object, command) in commands {
+                // An operator may resume the team, or move an object out of it, at any moment.
+                let name = team.clone();
+                let batch = Command::Batch(vec![
+                    Command::Teams(teams::Command::ExpectDeletion { name, object }),
+                    command,
+                ]);
+                // A refusal would be logged again in every pass.
+                let refusal = match pass.read(|view| rehearse(view, pass, &batch)) {
+                    None => match pass.propose(batch).await? {
+                        Outcome::Refused { refusal, .. } => Some(refusal),
+                        Outcome::Accepted { .. } => None,
+                    },
+                    refusal => refusal,
+                };
+                obstacles.extend(refusal.map(|refusal| match refusal {
+                    onward_statemachine::Refusal::Batch { refusal, .. } => refusal.to_string(),
+                    other => other.to_string(),
+                }));
+            }
+            let since = pass
+                .read(|view| teams::suspension(view, team))
+                .map(|it| it.changed_at);
+            if since.is_some_and(|since| pass.now().since(since) > DELETION_MS) {
+                let (team, reason) = (team.clone(), obstacles.into_iter().next());
+                alarms.extend(reason.map(|reason| SiteAlarm::TeamDeletionStalled { team, reason }));
+            }
+        }
+        pass.set_alarms(alarms);
+        Ok(Next::new(if deletions.is_empty() {
+            "waiting"
+        } else {
+            "deleting teams"
+        }))
+    }
+}
+
+fn rehearse(
+    view: &dyn View,
+    pass: &Pass,
+    command: &Command,
+) -> Result<Option<onward_statemachine::Refusal>, Fault> {
+    let actor = onward_statemachine::Actor::new(crate::ACTOR);
+    match onward_statemachine::apply::rehearse(view, pass.now(), &actor, command) {
+        Ok(_) => Ok(None),
+        Err(onward_statemachine::Stop::Refuse(refusal)) => Ok(Some(refusal)),
+        Err(onward_statemachine::Stop::Fault(fault)) => Err(fault),
+    }
+}
+
+/// The teams that are active after their end date.
+fn ended(view: &dyn View, now: Millis) -> Result<Vec<String>, Fault> {
+    let mut ended = Vec::new();
+    for (team, terms) in teams::all_terms(view)? {
+        if terms.ends_at.is_some_and(|end| end <= now) && teams::suspension(view, &team)?.is_none() {
+            ended.push(team);
+        }
+    }
+    Ok(ended)
+}
+
+/// Apps go first, because they refer to secrets and files. Tokens go last, so that a canceled deletion leaves the members in place.
+fn next_steps(view: &dyn View, team: &str, servers: &BTreeSet<NodeId>) -> Result<Steps, Fault> {
+    let mut steps = Steps::default();
+    if !teams::is_deleting(view, team)? {
+        return Ok(steps);
+    }
+    let objects = Owners::read(view)?.of_team(team);
+    for object in objects.iter().filter(|it| it.kind == Owned::App) {
+        delete_app(view, object, servers, &mut steps)?;
+    }
+    if !steps.commands.is_empty() || !steps.obstacles.is_empty() {
+        return Ok(steps);
+    }
+    for object in objects {
+        let name = object.name.clone();
+        let command = match object.kind {
+            Owned::App => continue,
+            Owned::Secret => Command::Secrets(secrets::Command::Remove { name }),
+            Owned::File => Command::Files(files::Command::Remove { name, expect: None }),
+        };
+        if teams::object_exists(view, &object)? {
+            steps.commands.push((Some(object), command));
+        }
+    }
+    if steps.commands.is_empty() {
+        steps.commands.extend(
+            delete_team(view, team)?
+                .into_iter()
+                .map(|command| (None, command)),
+        );
+    }
+    Ok(steps)
+}
+
+fn delete_app(
+    view: &dyn View,
+    object: &Object,
+    servers: &BTreeSet<NodeId>,
+    steps: &mut Steps,
+) -> Result<(), Fault> {
+    let app = Name(object.name.clone());
+    let mut commands = Vec::new();
+    for (id, _) in addons::of_app(view, &app)?
+        .into_iter()
+        .filter(|(_, row)| !row.is_removing())
+    {
+        commands.push(Command::Addons(addons::Command::Remove { id, abandon: false }));
+    }
+    if teams::object_exists(view, object)? {
+        // Environments and the services of add-ons are deleted with their owners.
+        let is_derived = addons::served_by(view, &app)?.is_some();
+        if let Some(row) = apps::get(view, &app)?.filter(|row| !row.deleting && !is_derived)
+            && row
+                .spec
+                .delivery
+                .parent
+                .is_none_or(|parent| parent.branch.is_some())
+        {
+            commands.push(Command::Apps(apps::Command::Delete {
+                name: app.clone(),
+                expect: None,
+            }));
+        }
+        steps
+            .obstacles
+            .push(format!("app `{app}` or one of its add-ons still exists"));
+    } else {
+        let copies = data::directories(view, &app)?.copies;
+        for copy in &copies {
+            let has_left = !servers.contains(&copy.node) && agents::get(view, copy.node)?.is_none();
+            if has_left || copy.order != Some(Order::Delete) {
+                commands.push(
+                    DirectoryCommand::Delete {
+                        id: copy.id(),
+                        has_left,
+                    }
+                    .on(&app),
+                );
+            }
+            steps.obstacles.push(format!(
+                "node {} has yet to delete data of app `{app}`; start that node, or remove it",
+                copy.node
+            ));
+        }
+        if copies.is_empty() && data::get(view, &app)?.is_some() {
+            commands.push(Command::AppData(data::Command::GiveUp { app: app.clone() }));
+        }
+        let holders = teams::holders_of(view, &app)?.into_iter();
+        commands.extend(holders.map(|holder| Command::Files(files::Command::Release { holder })));
+    }
+    steps.commands.extend(
+        commands
+            .into_iter()
+            .map(|command| (Some(object.clone()), command)),
+    );
+    Ok(())
+}
+
+fn delete_team(view: &dyn View, team: &str) -> Result<Vec<Command>, Fault> {
+    let mut commands = Vec::new();
+    for spec in alarms::channels(view)?.into_iter().map(|channel| channel.spec) {
+        if spec.team.as_deref() == Some(team) {
+            commands.push(Command::Alarms(alarms::Command::DeleteChannel {
+                name: spec.name,
+            }));
+        }
+    }
+    for (name, token) in access::tokens_of_team(view, team)? {
+        let is_own = |role: &String| access::team_of_role(role).is_some_and(|(own, _)| own == team);
+        if token.roles.iter().all(is_own) {
+            commands.push(Command::Access(access::Command::RevokeToken { name }));
+            continue;
+        }
+        for role in token.roles.into_iter().filter(is_own) {
+            commands.push(Command::Access(access::Command::RevokeRole {
+                name: name.clone(),
+                role,
+            }));
+        }
+    }
+    commands.push(Command::Teams(teams::Command::Delete {
+        name: team.to_owned(),
+    }));
+    Ok(commands)
+}

@@ -1,0 +1,254 @@
+//! The node's nftables table, which refuses TCP connections between teams. It inspects only the packets that open a connection.
+//!
+//! A connection's conntrack mark is the user ID of the team that opened it. The kernel knows a listener's user only when the
+//! listener responds, so such a connection is refused by dropping that response, and resetting the client's next attempt.
+
+use ipnet::Ipv4Net;
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::Ipv4Addr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::process::Stdio;
+use tokio::io::AsyncWriteExt;
+
+/// The mark of a connection whose response was dropped. No user has this ID.
+const REFUSED: u32 = u32::MAX;
+const IS_REQUEST: &str = "tcp flags & (syn | ack) == syn";
+const IS_RESPONSE: &str = "tcp flags & (syn | ack) == syn | ack";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Network {
+    pub(super) owner: u32,
+    /// Whether other teams are refused rather than recorded.
+    pub(super) is_enforced: bool,
+}
+
+/// Teams are identified by their user IDs.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub(super) struct Rules {
+    /// Whether connections to the listeners of `owners` are refused rather than recorded.
+    pub(super) is_enforced: bool,
+    pub(super) users: BTreeSet<u32>,
+    /// The users that run nothing but apps.
+    pub(super) owners: BTreeSet<u32>,
+    /// The addresses of the private ports.
+    pub(super) listeners: BTreeSet<Ipv4Addr>,
+    /// The private ports that only these users may connect to.
+    pub(super) private_ports: BTreeMap<u16, BTreeSet<u32>>,
+    /// The ports of local replicas that only these users may connect to.
+    pub(super) replica_ports: BTreeMap<u16, BTreeSet<u32>>,
+    pub(super) networks: BTreeMap<Ipv4Net, Network>,
+}
+
+/// A connection between teams that the table has let through.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Crossing {
+    pub(super) caller: u32,
+    pub(super) owner: u32,
+    pub(super) port: u16,
+}
+
+fn elements(all: impl IntoIterator<Item = impl ToString>) -> String {
+    match Vec::from_iter(all.into_iter().map(|it| it.to_string())).join(", ") {
+        list if list.is_empty() => list,
+        list => format!("elements = {{ {list} }};"),
+    }
+}
+
+/// The sets `NAME_ports` and `NAME_callers`, and the rule that uses them.
+fn restricted(name: &str, ports: &BTreeMap<u16, BTreeSet<u32>>) -> (String, String) {
+    let callers = ports
+        .iter()
+        .flat_map(|(port, users)| users.iter().map(move |user| format!("{port} . {user}")));
+    let sets = format!(
+        "set {name}_ports {{ type inet_service; {} }}\nset {name}_callers {{ type inet_service . uid; {} }}",
+        elements(ports.keys()),
+        elements(callers)
+    );
+    (
+        sets,
+        format!("tcp dport @{name}_ports tcp dport . meta skuid != @{name}_callers goto refuse"),
+    )
+}
+
+impl Rules {
+    fn text(&self) -> String {
+        let users = elements(&self.users);
+        let marks = elements(self.users.iter().map(|user| format!("{user} : {user}")));
+        let owners = elements(&self.owners);
+        let same = elements(self.owners.iter().map(|user| format!("{user} . {user}")));
+        let listeners = elements(&self.listeners);
+        let (private_sets, private_rule) = restricted("private", &self.private_ports);
+        let (replica_sets, replica_rule) = restricted("replica", &self.replica_ports);
+        let networks = elements(self.networks.keys());
+        let network_marks = elements(
+            self.networks
+                .iter()
+                .map(|(network, it)| format!("{network} : {}", it.owner)),
+        );
+        let container_rules = String::from_iter(self.networks.iter().map(|(network, it)| {
+            let verdict = if it.is_enforced {
+                "goto refuse"
+            } else {
+                "add @to_containers { ct mark . ip daddr . tcp dport }"
+            };
+            format!("ip daddr {network} ct mark != {} {verdict}\n", it.owner)
+        }));
+        let response_verdict = if self.is_enforced {
+            format!("ct mark set {REFUSED} drop")
+        } else {
+            "add @to_processes { ct mark . meta skuid . tcp sport }".to_owned()
+        };
+        format!(
+            "set users {{ type uid; {users} }}
+            set user_marks {{ type mark; {users} }}
+            map mark_of_user {{ type uid : mark; {marks} }}
+            set owners {{ type uid; {owners} }}
+            set same_team {{ type mark . uid; {same} }}
+            set listeners {{ type ipv4_addr; {listeners} }}
+            {private_sets}
+            {replica_sets}
+            set networks {{ type ipv4_addr; flags interval; {networks} }}
+            map mark_of_network {{ type ipv4_addr : mark; flags interval; {network_marks} }}
+            set to_processes {{ type mark . uid . inet_service; flags dynamic; size 256; }}
+            set to_containers {{ type mark . ipv4_addr . inet_service; flags dynamic; size 256; }}
+            chain refuse {{
+                meta l4proto tcp reject with tcp reset
+            }}
+            chain container {{
+                {container_rules}
+            }}
+            chain request {{
+                ct mark {REFUSED} goto refuse
+                ip daddr @listeners {private_rule}
+                oif lo {replica_rule}
+                oif lo ct mark set meta skuid map @mark_of_user accept
+                ip daddr @networks ct mark set meta skuid map @mark_of_user goto container
+            }}
+            chain output {{
+                type filter hook output priority filter
+                {IS_REQUEST} meta skuid @users goto request
+                {IS_RESPONSE} ct mark {REFUSED} drop
+                {IS_RESPONSE} meta skuid @owners ct mark @user_marks ct mark . meta skuid != @same_team {response_verdict}
+            }}
+            chain input {{
+                type filter hook input priority filter
+                {IS_REQUEST} ct mark {REFUSED} goto refuse
+                {IS_REQUEST} iif != lo ct mark set ip saddr map @mark_of_network
+            }}
+            chain forward {{
+                type filter hook forward priority filter
+                {IS_REQUEST} ip daddr @networks ct mark set ip saddr map @mark_of_network goto container
+            }}"
+        )
+    }
+}
+
+pub(crate) struct Firewall {
+    table: String,
+}
+
+impl Firewall {
+    /// The table is named after the node's directory, because a machine may have several nodes.
+    pub(crate) fn of_node(directory: &Path) -> Self {
+        let digest = Sha256::digest(directory.as_os_str().as_bytes());
+        let suffix = String::from_iter(digest[..4].iter().map(|byte| format!("{byte:02x}")));
+        Firewall {
+            table: format!("inet onward_{suffix}"),
+        }
+    }
+
+    /// Replaces the table in one transaction.
+    pub(super) async fn apply(&self, rules: &Rules) -> Result<(), String> {
+        let script = format!(
+            "{}table {} {{\n{}\n}}\n",
+            self.removal(),
+            self.table,
+            rules.text()
+        );
+        nft(&["--file", "-"], &script).await?;
+        self.crossings(rules).await.map(drop)
+    }
+
+    pub(crate) async fn remove(&self) -> Result<(), String> {
+        nft(&["--file", "-"], &self.removal()).await.map(drop)
+    }
+
+    /// Deleting a table that does not exist would fail.
+    fn removal(&self) -> String {
+        format!("add table {0}\ndelete table {0}\n", self.table)
+    }
+
+    /// What the table has recorded since it was applied. Fails if it is gone, as after `nft flush ruleset`.
+    pub(super) async fn crossings(&self, rules: &Rules) -> Result<Vec<Crossing>, String> {
+        let mut crossings = Vec::new();
+        for set in ["to_processes", "to_containers"] {
+            let listed = nft(&["--json", &format!("list set {} {set}", self.table)], "").await?;
+            let listed: Value = serde_json::from_str(&listed).map_err(|error| error.to_string())?;
+            let elements = listed["nftables"][1]["set"]["elem"]
+                .as_array()
+                .into_iter()
+                .flatten();
+            crossings.extend(elements.filter_map(|element| crossing(&element["concat"], rules)));
+        }
+        Ok(crossings)
+    }
+}
+
+fn crossing(parts: &Value, rules: &Rules) -> Option<Crossing> {
+    let number = |index: usize| u32::try_from(parts[index].as_u64()?).ok();
+    let owner = match parts[1].as_str() {
+        Some(address) => {
+            let address: Ipv4Addr = address.parse().ok()?;
+            rules
+                .networks
+                .iter()
+                .find(|(network, _)| network.contains(&address))?
+                .1
+                .owner
+        }
+        None => number(1)?,
+    };
+    Some(Crossing {
+        caller: number(0)?,
+        owner,
+        port: number(2)?.try_into().ok()?,
+    })
+}
+
+async fn nft(arguments: &[&str], script: &str) -> Result<String, String> {
+    let path = std::env::var("PATH").unwrap_or_default();
+    let run = async {
+        let mut child = tokio::process::Command::new("nft")
+            .env("PATH", format!("{path}:/usr/sbin:/sbin"))
+            .args(arguments)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()?;
+        if let Some(mut input) = child.stdin.take() {
+            // If `nft` has exited, its own message is the better one.
+            let _ = input.write_all(script.as_bytes()).await;
+        }
+        child.wait_with_output().await
+    };
+    let output = run
+        .await
+        .map_err(|error| format!("cannot run `nft` ({error}); install the package nftables"))?;
+    if output.status.success() {
+        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
+    }
+    let errors = String::from_utf8_lossy(&output.stderr);
+    let advice = if errors.contains("not permitted") {
+        "; the service needs CAP_NET_ADMIN"
+    } else {
+        ""
+    };
+    Err(format!(
+        "`nft` failed: {}{advice}",
+        errors.lines().next().unwrap_or_default()
+    ))
+}

@@ -1,0 +1,42 @@
+//! The rules for teams that every node enforces.
+
+use onward_statemachine::{Fault, View, teams};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+/// Agents receive this as JSON, so it can gain fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct TeamPolicy {
+    /// Whether connections between teams are refused rather than reported.
+    pub isolates_network: bool,
+    default_disk_mib: Option<u64>,
+    disk_mib: BTreeMap<String, u64>,
+}
+
+impl TeamPolicy {
+    pub fn read(view: &dyn View) -> Result<Self, Fault> {
+        let policy = teams::policy(view)?;
+        let terms = teams::all_terms(view)?.into_iter();
+        Ok(TeamPolicy {
+            isolates_network: policy.isolates_network == Some(true),
+            default_disk_mib: policy.disk_mib,
+            disk_mib: terms
+                .filter_map(|(team, terms)| Some((team, terms.disk_mib?)))
+                .collect(),
+        })
+    }
+
+    pub(crate) fn has_disk_quotas(&self) -> bool {
+        self.default_disk_mib.is_some() || !self.disk_mib.is_empty()
+    }
+
+    pub(crate) fn disk_mib_of(&self, team: &str) -> Option<u64> {
+        let is_team = ![teams::DEFAULT, ""].contains(&team);
+        self.disk_mib
+            .get(team)
+            .copied()
+            .or(self.default_disk_mib)
+            .filter(|_| is_team)
+    }
+}

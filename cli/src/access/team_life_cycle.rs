@@ -1,0 +1,144 @@
+//! `onward team suspend`, `resume` and `delete`.
+
+use super::team::Named;
+use crate::shell::{Failure, Result, Session, duration, printable};
+use chrono::{DateTime, NaiveDate};
+use clap::Args;
+use onward_api_client::client::Error;
+use onward_api_client::wire::Time;
+use std::time::{Duration, Instant};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Arguments of `team delete`.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The name of the team
+    name: String,
+    /// Also delete its apps, add-ons, data directories, backups, secrets, files and tokens
+    #[arg(long)]
+    purge: bool,
+    /// Only show what --purge would delete
+    #[arg(long, alias = "dry-run", requires = "purge")]
+    plan: bool,
+    /// How long to wait for --purge; after this time, the deletion continues in the background
+    #[arg(long, value_name = "TIME", value_parser = duration, default_value = "5m")]
+    wait: Duration,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
+}
+
+pub(super) fn end_date(text: &str) -> std::result::Result<Time, String> {
+    let day = text
+        .parse::<NaiveDate>()
+        .ok()
+        .and_then(|day| day.and_hms_opt(23, 59, 59));
+    let time = day
+        .map(|end| end.and_utc())
+        .or(DateTime::parse_from_rfc3339(text).ok().map(|time| time.to_utc()));
+    time.map(Time).ok_or_else(|| {
+        "expected a date such as 2027-07-31, or a time such as 2027-07-31T18:00:00+02:00".to_owned()
+    })
+}
+
+pub(super) async fn suspend(session: &mut Session<'_>, Named { name }: Named) -> Result {
+    let done = session.client.team_suspend(&name).await?;
+    session.output.done(&done, |_| {
+        format!("suspended team `{name}`; its apps are stopping, and `onward team resume {name}` starts them again")
+    })
+}
+
+pub(super) async fn resume(session: &mut Session<'_>, Named { name }: Named) -> Result {
+    let done = session.client.team_resume(&name).await?;
+    session.output.done(&done, |_| {
+        format!("team `{name}` is active; the apps that its suspension stopped are starting")
+    })
+}
+
+pub(super) async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
+    let name = &arguments.name;
+    if arguments.purge {
+        return purge(session, &arguments).await;
+    }
+    session
+        .output
+        .confirm(&format!("delete team `{name}`"), arguments.yes)?;
+    let done = session.client.team_delete(name).await?;
+    session.output.done(&done, |done| {
+        format!("deleted team `{name}` at revision {}", done.revision)
+    })
+}
+
+/// What deleting a team destroys, one line each.
+async fn plan(session: &mut Session<'_>, name: &str) -> Result<Vec<String>> {
+    let team = session.client.team_get(name).await?.value;
+    let mut lines = Vec::new();
+    for object in &team.objects {
+        let contents = if object.starts_with("app/") {
+            ", with its data and backups"
+        } else {
+            ""
+        };
+        lines.push(format!("{object}{contents}"));
+    }
+    for app in team.reserved.iter().filter_map(|it| it.strip_prefix("app/")) {
+        lines.push(format!("any data that the deleted app `{app}` has left"));
+    }
+    let tokens = session
+        .list(None, async |client, page| client.token_list(page).await)
+        .await?;
+    let (member, of_app) = (format!("team:{name}"), format!("team:{name}/"));
+    let is_own = |role: &String| *role == member || role.starts_with(&of_app);
+    for token in tokens.items.iter().filter(|token| token.roles.iter().any(is_own)) {
+        let part = if token.roles.iter().all(is_own) {
+            ""
+        } else {
+            "the membership of "
+        };
+        lines.push(format!("{part}token/{}", token.name));
+    }
+    Ok(lines)
+}
+
+async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
+    let name = &arguments.name;
+    let lines = plan(session, name).await?;
+    let text = String::from_iter(lines.iter().map(|line| format!("\n  {}", printable(line))));
+    let text = format!(
+        "deleting team `{name}` also deletes:{}",
+        if text.is_empty() { " nothing" } else { &text }
+    );
+    if arguments.plan {
+        return session
+            .output
+            .show(&serde_json::json!({ "deletes": lines }), |_| format!("{text}\n"));
+    }
+    session.output.message(&text);
+    session.output.confirm(
+        &format!("permanently delete team `{name}` and all of this"),
+        arguments.yes,
+    )?;
+    let done = session.client.team_purge(name).await?;
+    let started = Instant::now();
+    loop {
+        match session.client.team_get(name).await {
+            Err(Error::Refused(problem)) if problem.status == 404 => break,
+            Ok(team) if !team.value.deleting => {
+                return Err(Failure::Refused(format!(
+                    "the deletion of team `{name}` was canceled"
+                )));
+            }
+            _ if started.elapsed() > arguments.wait => {
+                return Err(Failure::Unknown(format!(
+                    "team `{name}` is still being deleted, which continues in the background; `onward alarm list` shows what it \
+                     waits for"
+                )));
+            }
+            _ => tokio::time::sleep(POLL_INTERVAL).await,
+        }
+    }
+    session.output.done(&done, |_| {
+        format!("deleted team `{name}` and everything that it owned")
+    })
+}

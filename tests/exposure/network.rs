@@ -1,0 +1,111 @@
+//! Connections between the apps of different teams. These tests must run as root.
+
+use super::isolation::{add_teams, exec, get, printed, site_with};
+use crate::support::command::{run, status_text, words};
+use crate::support::engine::Engine;
+use crate::support::eventually;
+use crate::support::machine::refused;
+use crate::support::secure::Secure;
+
+/// The private address of an app, and the address of its replica.
+fn addresses(site: &Secure, app: &str) -> [String; 2] {
+    let described = site.ok(&["app", "get", app], "");
+    let (_, rest) = described
+        .split_once(&format!("{app}.internal:"))
+        .expect("a private port");
+    let port = rest
+        .split(|c: char| !c.is_ascii_digit())
+        .next()
+        .expect("a number");
+    let script = format!("getent hosts {app}.internal | awk '{{ print $1 \":{port}\" }}'; echo $HOST:$PORT");
+    let found = printed(&exec(site, app, &["sh", "-c", &script], ""));
+    let (private, direct) = found.split_once('\n').expect("two addresses");
+    [private, direct].map(str::to_owned)
+}
+
+fn reaches(site: &Secure, app: &str, address: &str) -> bool {
+    exec(site, app, &["curl", "-sf", &format!("http://{address}/pid")], "")
+        .status
+        .success()
+}
+
+#[test]
+fn only_its_team_and_shared_teams_reach_an_app() {
+    let site = site_with(&["red", "blue"]);
+    let [private, direct] = addresses(&site, "red-app");
+    let from_blue = || [&private, &direct].map(|address| reaches(&site, "blue-app", address));
+    assert!(reaches(&site, "red-app", &private) && reaches(&site, "red-app", &direct));
+    assert!(get(&site, "red-app", "/").is_ok());
+    assert!(!reaches(&site, "blue-app", &private));
+    eventually("the firewall is loaded", || from_blue() == [false, false]);
+
+    site.ok(&words("team share red-app --with blue"), "");
+    eventually("sharing opens the private port", || from_blue() == [true, false]);
+    site.ok(&words("team unshare red-app --with blue"), "");
+
+    site.ok(&words("team defaults --isolate-network false"), "");
+    eventually("both are open", || from_blue() == [true, true]);
+    // Any change of the rules makes the node read what its firewall has recorded.
+    site.ok(&words("app set red-app --auth hard"), "");
+    eventually("a sign-in closes both", || from_blue() == [false, false]);
+    eventually("both connections are reported", || {
+        let status = status_text(&run(&mut site.cli(&["status"]), ""));
+        status.contains("team `blue` connects to app `red-app`")
+            && status.contains("team `blue` connects directly")
+    });
+}
+
+#[test]
+#[ignore = "takes a minute: make nightly"]
+fn containers_are_isolated_and_count_toward_the_disk_quota() {
+    let engine = Engine::start();
+    let mut site = Secure::start(1);
+    site.restart_with(|text| text.replace("[apps]", &format!("[apps]\ndocker_host = \"{}\"", engine.host())));
+    add_teams(&site, &["red", "blue"]);
+    let source = tempfile::tempdir().expect("a directory");
+    Engine::write_source(source.path(), "contained");
+    for team in ["red", "blue"] {
+        site.ok(
+            &words(&format!("team assign {team} app/{team}-box file/{team}-box")),
+            "",
+        );
+        site.ok(
+            &words(&format!(
+                "app set {team}-box --archive {team}-box --dockerfile Dockerfile"
+            )),
+            "",
+        );
+        site.ok(
+            &words(&format!("deploy {team}-box --from {}", source.path().display())),
+            "",
+        );
+    }
+    let in_box = |app: &str, script: &str| exec(&site, app, &["/bin/busybox", "sh", "-c", script], "");
+    let replica = printed(&in_box("red-box", "echo $(/bin/busybox hostname -i):$PORT"));
+    let from_process = |app| {
+        exec(&site, app, &["curl", "-sf", &format!("http://{replica}/")], "")
+            .status
+            .success()
+    };
+    eventually("only the team's processes reach its container", || {
+        from_process("red-app") && !from_process("blue-app")
+    });
+
+    // Each container reaches private ports at its own gateway.
+    let [private, _] = addresses(&site, "red-app");
+    let (_, port) = private.split_once(':').expect("a port");
+    let from_box = |team: &str| {
+        let script = format!("/bin/busybox wget -qO- http://{team}-app.internal:{port}/pid");
+        in_box(&format!("{team}-box"), &script).status.success()
+    };
+    assert_eq!(["red", "blue"].map(from_box), [true, false]);
+    site.ok(&words("team share red-app --with blue"), "");
+    eventually("sharing opens the private port", || from_box("blue"));
+
+    site.ok(&words("team set red --disk 20"), "");
+    let filled = in_box(
+        "red-box",
+        "while :; do /bin/busybox head -c 1000000 /dev/zero >>/filler; /bin/busybox sleep 0.2; done",
+    );
+    refused(&filled, "exceeded its disk quota");
+}
