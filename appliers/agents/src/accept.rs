@@ -154,7 +154,7 @@ impl Acceptor {
                 self.deployments
                     .host
                     .team_policy
-                    .set(reader.read(onward_runner::TeamPolicy::read));
+                    .set(reader.read(crate::site::team_policy));
                 if site != *self.site.get() {
                     self.site.set(site);
                     self.changes.send_replace(());

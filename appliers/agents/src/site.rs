@@ -7,10 +7,11 @@ use onward_appliers_deployments::Config;
 use onward_node::NodeContext;
 use onward_node::settings::Setting;
 
+use onward_runner::TeamPolicy;
 use onward_statemachine::deployments::agents::Agent;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::AppRoutes;
-use onward_statemachine::{Fault, NodeId, Revision, View, access, certificates, settings, upgrades};
+use onward_statemachine::{Fault, NodeId, Revision, View, access, certificates, settings, teams, upgrades};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -95,6 +96,18 @@ fn replace_if_changed<T: Eq>(shared: &mut Arc<T>, new: T) {
     }
 }
 
+pub(crate) fn team_policy(view: &dyn View) -> Result<TeamPolicy, Fault> {
+    let policy = teams::policy(view)?;
+    let terms = teams::all_terms(view)?.into_iter();
+    Ok(TeamPolicy {
+        isolates_network: policy.isolates_network == Some(true),
+        default_disk_mib: policy.disk_mib,
+        disk_mib: terms
+            .filter_map(|(team, terms)| Some((team, terms.disk_mib?)))
+            .collect(),
+    })
+}
+
 pub(crate) fn read_site(context: &NodeContext, keys: &KeyRing, config: &Config) -> Site {
     // Agents must find the standby site after it is activated.
     let status = context.cluster.status();
@@ -113,7 +126,7 @@ pub(crate) fn read_site(context: &NodeContext, keys: &KeyRing, config: &Config) 
         Ok(Site {
             servers: servers.collect(),
             cas: keys.member_cas(),
-            settings: serde_json::to_string(&config.shared(onward_runner::TeamPolicy::read(view)?))
+            settings: serde_json::to_string(&config.shared(team_policy(view)?))
                 .expect("settings are maps with text keys"),
             ingress_port: port("ingress.port"),
             ingress_port_tls: port("ingress.port_tls"),

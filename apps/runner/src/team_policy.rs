@@ -1,6 +1,6 @@
 //! The rules for teams that every node enforces.
 
-use onward_statemachine::{Fault, View, teams};
+use onward_statemachine::teams;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -10,23 +10,12 @@ use std::collections::BTreeMap;
 pub struct TeamPolicy {
     /// Whether connections between teams are refused rather than reported.
     pub isolates_network: bool,
-    default_disk_mib: Option<u64>,
-    disk_mib: BTreeMap<String, u64>,
+    pub default_disk_mib: Option<u64>,
+    /// The teams that have a disk quota of their own.
+    pub disk_mib: BTreeMap<String, u64>,
 }
 
 impl TeamPolicy {
-    pub fn read(view: &dyn View) -> Result<Self, Fault> {
-        let policy = teams::policy(view)?;
-        let terms = teams::all_terms(view)?.into_iter();
-        Ok(TeamPolicy {
-            isolates_network: policy.isolates_network == Some(true),
-            default_disk_mib: policy.disk_mib,
-            disk_mib: terms
-                .filter_map(|(team, terms)| Some((team, terms.disk_mib?)))
-                .collect(),
-        })
-    }
-
     pub(crate) fn has_disk_quotas(&self) -> bool {
         self.default_disk_mib.is_some() || !self.disk_mib.is_empty()
     }
