@@ -59,6 +59,8 @@ codes!(teams::Refusal {
     Ended => 409 "team_ended",
     /// The team is no longer being deleted.
     NotDeleting => 409 "team_not_deleting",
+    /// An app of another team uses a secret or a file of the team that is to be deleted.
+    UsedElsewhere => 409 "team_object_used_elsewhere",
 });
 
 impl AffectedObjects for Event {

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 /// How long a deletion may take before it raises an alarm.
-const DELETION_MS: u64 = 120_000;
+const DELETION_MS: u64 = 30_000;
 
 pub(crate) struct TeamLifeCycle;
 

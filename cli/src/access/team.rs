@@ -205,7 +205,16 @@ impl Limits {
     }
 }
 
+fn warn_of_past_end(session: &mut Session<'_>, ends: Option<Time>) {
+    if ends.is_some_and(|end| end.0 <= session.now.0) {
+        session
+            .output
+            .message("warning: the end date has passed, so the team is suspended immediately");
+    }
+}
+
 async fn create(session: &mut Session<'_>, Change { name, limits, ends }: Change) -> Result {
+    warn_of_past_end(session, ends);
     let terms = limits.terms(ends, Terms::default());
     let quota = limits.applied_to(Quota::default());
     let mut done = session.client.team_set(&name, &quota, Some(0)).await?;
@@ -230,6 +239,7 @@ async fn set(session: &mut Session<'_>, Change { name, limits, ends }: Change) -
         return Err(Failure::usage("nothing to change; see `onward team set --help`"));
     }
     let team = session.client.team_get(&name).await?.value;
+    warn_of_past_end(session, ends);
     let terms = limits.terms(ends, team.terms.clone());
     let quota = limits.applied_to(team.quota);
     let mut done = session

@@ -6,6 +6,7 @@ use chrono::{DateTime, NaiveDate};
 use clap::Args;
 use onward_api_client::client::Error;
 use onward_api_client::wire::Time;
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -50,7 +51,13 @@ pub(super) async fn suspend(session: &mut Session<'_>, Named { name }: Named) ->
 }
 
 pub(super) async fn resume(session: &mut Session<'_>, Named { name }: Named) -> Result {
+    let was_suspended = session.client.team_get(&name).await?.value.suspended;
     let done = session.client.team_resume(&name).await?;
+    if !was_suspended {
+        return session
+            .output
+            .done(&done, |_| format!("team `{name}` is not suspended"));
+    }
     session.output.done(&done, |_| {
         format!("team `{name}` is active; the apps that its suspension stopped are starting")
     })
@@ -120,9 +127,16 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
         arguments.yes,
     )?;
     let done = session.client.team_purge(name).await?;
-    let started = Instant::now();
+    session.output.message("deleting");
+    let (started, mut shown) = (Instant::now(), BTreeSet::new());
     loop {
-        match session.client.team_get(name).await {
+        let found = session.client.team_get(name).await;
+        for alarm in found.iter().flat_map(|team| &team.value.alarms) {
+            if shown.insert(alarm.clone()) {
+                session.output.message(&printable(alarm));
+            }
+        }
+        match found {
             Err(Error::Refused(problem)) if problem.status == 404 => break,
             Ok(team) if !team.value.deleting => {
                 return Err(Failure::Refused(format!(

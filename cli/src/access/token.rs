@@ -50,7 +50,7 @@ pub struct Create {
     #[arg(
         long = "role",
         value_name = "ROLE",
-        required_unless_present = "teams",
+        required_unless_present_any = ["teams", "app"],
         value_delimiter = ','
     )]
     roles: Vec<String>,

@@ -1,6 +1,6 @@
 //! Alarms about agents, machines, networks, DNS and certificates.
 
-use super::ObjectKind::{App, Certificate, Machine, Network, Node, NodePool, Service, Zone};
+use super::ObjectKind::{App, Certificate, Machine, Network, Node, NodePool, Service, Team, Zone};
 use super::Page::Named;
 use super::alarms;
 use super::description::{Description, about, about_site};
@@ -39,9 +39,9 @@ alarms! {
         .then(&format!(" for each, or raise `apps.lost_agents_max_percent` (now {max_percent})"))
     }
 
-    /// The deletion of a team has not finished after two minutes.
+    /// The deletion of a team has not finished after 30 seconds.
     TeamDeletionStalled { team: String, reason: String } ("team_deletion", "access", Warning, "teams.md#delete-a-team") {
-        about_site(format!("the deletion of team `{team}` is waiting: {reason}")).key(team)
+        about(Team, team, format!("the deletion of team `{team}` is waiting: {reason}"))
     }
 
     /// A Kubernetes cluster is unavailable.

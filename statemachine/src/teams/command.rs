@@ -122,7 +122,9 @@ pub enum Refusal {
         "team `{name}` still owns `{object}`; delete the objects that `onward team get {name}` lists, or move them with `onward team assign`, or delete everything with `--purge`"
     )]
     NotEmpty { name: String, object: Object },
-    #[error("token `{token}` is a member of team `{name}`; revoke the token first")]
+    #[error(
+        "token `{token}` is a member of team `{name}`; revoke the token first, or delete the team with everything that it owns with `--purge`"
+    )]
     HasMember { name: String, token: String },
     #[error("app `{app}` not found")]
     AppNotFound { app: Name },
@@ -159,6 +161,12 @@ pub enum Refusal {
     Ended { name: String },
     #[error("team `{name}` is no longer being deleted, or no longer owns the object")]
     NotDeleting { name: String },
+    #[error("app `{app}` of team `{other}` uses `{object}`; first run `onward team assign {other} {object}`")]
+    UsedElsewhere {
+        object: Object,
+        app: Name,
+        other: String,
+    },
 }
 
 fn listed(domains: &BTreeSet<String>) -> String {

@@ -2,7 +2,7 @@
 
 use super::command::{check_exists, refuse};
 use super::owners::Owners;
-use super::query::{exists, owner, team_of};
+use super::query::{exists, object_exists, owner, team_of};
 use super::types::*;
 use super::{Command, Event, Refusal};
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Revision, Stop, Table, View};
@@ -139,9 +139,38 @@ pub(super) fn suspend(view: &dyn View, name: &str, deletes: bool) -> Decision<Ev
         });
     }
     if deletes && !is_deleting(view, &name)? {
+        check_unused_by_others(view, &name, None)?;
         events.push(Event::DeletionRequested { name });
     }
     Ok(Accepted::events(events))
+}
+
+/// Refuses to delete a team's secrets and files, or `only` one of them, if an app of another team uses them.
+fn check_unused_by_others(view: &dyn View, team: &str, only: Option<&Object>) -> Result<(), Stop<Refusal>> {
+    for (app, row) in apps::list(view, None, usize::MAX)?.items {
+        let other = team_of(view, &app)?;
+        if other == team || row.deleting {
+            continue;
+        }
+        let secrets = row
+            .spec
+            .all_secrets()
+            .map(|(_, name)| Object::new(Owned::Secret, name));
+        let archive = row
+            .spec
+            .source
+            .archive()
+            .map(|name| Object::new(Owned::File, name));
+        for object in secrets
+            .chain(archive)
+            .filter(|it| only.is_none_or(|only| only == it))
+        {
+            if owner(view, &object)?.team == team && object_exists(view, &object)? {
+                return refuse(Refusal::UsedElsewhere { object, app, other });
+            }
+        }
+    }
+    Ok(())
 }
 
 pub(super) fn resume(view: &dyn View, ctx: &Context, name: &str) -> Decision<Event, Refusal> {
@@ -166,6 +195,9 @@ pub(super) fn expect_deletion(
         None => true,
     };
     if is_owned && is_deleting(view, name)? {
+        if object.is_some_and(|it| it.kind != Owned::App) {
+            check_unused_by_others(view, name, object)?;
+        }
         return Ok(Accepted::unchanged());
     }
     refuse(Refusal::NotDeleting {

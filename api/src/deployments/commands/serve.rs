@@ -166,7 +166,7 @@ async fn tell(
     loop {
         let said = tokio::time::timeout(ALIVE, output.next()).await;
         if !app.session.is_good() {
-            return failed("the token used for this connection was revoked".to_owned());
+            return failed("the token used for this connection is no longer valid: it was revoked or has expired, or its team is suspended".to_owned());
         }
         let message = match said {
             Err(_) => Message::Ping(Vec::new().into()),

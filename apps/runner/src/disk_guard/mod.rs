@@ -300,18 +300,22 @@ impl DiskGuard {
                 continue;
             };
             tracing::warn!(writer = ?culprit, reason, "stopping a writer");
+            let mut reason = reason.clone();
+            if matches!(culprit, Writer::Tmp(_)) {
+                reason.push_str(" (the new files are in the team's /tmp)");
+            }
             let apps = match culprit {
                 Writer::App(app) => vec![app],
                 Writer::Tmp(team) => users_of_tmp(assignment, &active, &team),
                 Writer::Builds(_) | Writer::ImageBuilds => {
-                    self.writers.stop(&culprit, reason);
+                    self.writers.stop(&culprit, &reason);
                     continue;
                 }
             };
             // Commands go first. If a replica is the writer, the app is the culprit again soon.
             let commands = apps
                 .iter()
-                .filter(|app| self.writers.stop(&Writer::App((*app).clone()), reason));
+                .filter(|app| self.writers.stop(&Writer::App((*app).clone()), &reason));
             let with_commands = Vec::from_iter(commands.cloned());
             let has_replicas = with_commands.is_empty();
             for app in if has_replicas { apps } else { with_commands } {
@@ -325,7 +329,7 @@ impl DiskGuard {
                     short_at: Instant::now(),
                 };
                 if let Some(assigned) = assignment.apps.get(&app).filter(|_| has_replicas) {
-                    replicas.extend(assigned.instances.keys().map(|id| (id, reason)));
+                    replicas.extend(assigned.instances.keys().map(|id| (id, reason.clone())));
                 }
                 state.stopped.insert(app, stopped);
             }
@@ -339,12 +343,7 @@ impl DiskGuard {
             stopped.short_at.elapsed() < ALARM_TIME && assignment.catalog.contains_key(app)
         });
         self.writers.blocked.set(blocked);
-        futures::future::join_all(
-            replicas
-                .into_iter()
-                .map(|(id, reason)| self.stop_replica(id, reason)),
-        )
-        .await;
+        futures::future::join_all(replicas.iter().map(|(id, reason)| self.stop_replica(id, reason))).await;
     }
 
     /// What can be stopped. A restore is the node's own work.

@@ -21,6 +21,10 @@ pub(super) fn primary(addon: &Addon) -> Option<&AddonMember> {
     addon.members.iter().find(|member| member.role == "primary")
 }
 
+pub(super) fn is_replicated(addon: &Addon) -> bool {
+    addon.members.iter().any(|member| member.role != "retired")
+}
+
 pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
     target.get(&session.client).await?;
     let mut listed = session.client.addon_list_with_usage(&target.app).await?;

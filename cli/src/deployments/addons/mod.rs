@@ -208,18 +208,15 @@ impl Target {
     /// The primary of a replicated database, which works even if the service app's node has failed.
     async fn running_primary(&self, session: &mut Session<'_>) -> Result<String> {
         let addon = self.get(&session.client).await?;
-        let is_down =
-            addon.health.as_deref() == Some("down") && addon.members.iter().any(|it| it.role != "retired");
-        match members::primary(&addon) {
-            Some(primary) => Ok(primary.name.clone()),
-            None if is_down => {
-                let reason = addon.health_reason.unwrap_or_default();
-                Err(Failure::Refused(format!(
-                    "{self} is not available: {}",
-                    printable(&reason)
-                )))
+        match (members::primary(&addon), outage(&addon).map(printable)) {
+            (Some(primary), reason) => {
+                if let Some(reason) = reason {
+                    session.output.message(&format!("warning: {reason}"));
+                }
+                Ok(primary.name.clone())
             }
-            None => self.running_service_app(session).await,
+            (None, Some(reason)) => Err(Failure::Refused(format!("{self} is not available: {reason}"))),
+            (None, None) => self.running_service_app(session).await,
         }
     }
 
@@ -280,6 +277,12 @@ pub(super) async fn of_app(session: &Session<'_>, app: &str) -> Vec<Addon> {
     listed.map(|listed| listed.value.addons).unwrap_or_default()
 }
 
+/// Why a replicated database is down. A repair that fails meanwhile is only a symptom.
+fn outage(addon: &Addon) -> Option<&str> {
+    let is_down = addon.health.as_deref() == Some("down") && members::is_replicated(addon);
+    addon.health_reason.as_deref().filter(|_| is_down)
+}
+
 /// An add-on's state for display.
 pub(super) fn state(addon: &Addon) -> (&str, Tone) {
     match (addon.state, addon.failure.is_some()) {
@@ -290,6 +293,7 @@ pub(super) fn state(addon: &Addon) -> (&str, Tone) {
             Some("down") => ("down", Tone::Bad),
             Some(health) => (health, Tone::Fair),
         },
+        (AddonState::Ready, true) if outage(addon).is_some() => ("down", Tone::Bad),
         (AddonState::Ready, true) => ("repair failed", Tone::Bad),
         (AddonState::Removing, false) => ("removing", Tone::Fair),
         (AddonState::Removing, true) => ("removal failed", Tone::Bad),
@@ -347,9 +351,8 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::maybe(addon.backed_up_at.map(ago)),
                 Cell::maybe(addon.verified_at.map(ago)),
                 Cell::maybe(
-                    addon
-                        .failure
-                        .as_deref()
+                    outage(addon)
+                        .or(addon.failure.as_deref())
                         .or(addon.health_reason.as_deref())
                         .map(brief),
                 ),

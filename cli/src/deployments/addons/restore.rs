@@ -52,11 +52,11 @@ pub(super) async fn restore(
     session
         .output
         .message(&format!("{target} runs as app {}", printable(&source)));
-    let members = target.get(&session.client).await?.members;
-    if into.is_none() && members.iter().any(|member| member.role == "unknown") {
+    // A member that has only just failed still looks healthy.
+    if into.is_none() && super::members::is_replicated(&target.get(&session.client).await?) {
         session.output.message(
-            "warning: some members are unreachable, and may have commits that the backups lack; if their machines still exist, start \
-             those first",
+            "warning: the members may have commits that the backups and the archive lack; to recover from a failed machine, start \
+             it or rebuild its member instead of restoring",
         );
     }
     let Some(Point(to)) = to else {

@@ -34,7 +34,7 @@ async function restoredAt(app) {
 
 /** @param {Schemas["Addon"]} addon */
 function addonState({ state: lifecycle, failure, health, health_reason: reason }) {
-  if (failure) return state(prose(failure.split("\n")[0]), "bad");
+  if (failure && health !== "down") return state(prose(failure.split("\n")[0]), "bad");
   if (reason) return state(prose(`${health}: ${reason.split("\n")[0]}`), health === "down" ? "bad" : "fair");
   const shown = !health || health === "healthy" || health === "unknown" ? lifecycle : health;
   return state(shown, shown === "ready" ? "well" : "fair");
