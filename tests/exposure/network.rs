@@ -1,6 +1,6 @@
 //! Connections between the apps of different teams. These tests must run as root.
 
-use super::isolation::{add_teams, exec, get, printed, site_with};
+use super::isolation::{add_teams, exec, get, printed};
 use crate::support::command::{run, status_text, words};
 use crate::support::engine::Engine;
 use crate::support::eventually;
@@ -31,7 +31,16 @@ fn reaches(site: &Secure, app: &str, address: &str) -> bool {
 
 #[test]
 fn only_its_team_and_shared_teams_reach_an_app() {
-    let site = site_with(&["red", "blue"]);
+    // The firewalls of other tests' nodes would also apply to the usual users.
+    let first = 1_000_000 + 2 * std::process::id();
+    let mut site = Secure::start(1);
+    site.restart_with(|text| {
+        text.replace(
+            "[apps]",
+            &format!("[apps]\nteam_uids = \"{first}-{}\"", first + 1),
+        )
+    });
+    add_teams(&site, &["red", "blue"]);
     let [private, direct] = addresses(&site, "red-app");
     let from_blue = || [&private, &direct].map(|address| reaches(&site, "blue-app", address));
     assert!(reaches(&site, "red-app", &private) && reaches(&site, "red-app", &direct));

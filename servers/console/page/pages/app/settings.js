@@ -57,7 +57,14 @@ const GROUPS = [
     title: "Commands",
     fields: ({ build, before, run, port }) => ({
       build: { label: "Build command", type: "text area", rows: 2, optional: true, value: build },
-      before: { label: "Release command", type: "text area", rows: 2, optional: true, value: before, hint: "Such as a migration" },
+      before: {
+        label: "Release command",
+        type: "text area",
+        rows: 2,
+        optional: true,
+        value: before,
+        hint: "Such as a migration",
+      },
       run: { label: "Start command", type: "text area", rows: 2, optional: true, value: run, hint: "Must listen on `$PORT`" },
       port: { label: "Container port", type: "number", min: 1, max: 65535, optional: true, value: port },
     }),
@@ -98,7 +105,12 @@ const GROUPS = [
   {
     title: "Sign-in",
     fields: ({ auth = {} }) => ({
-      mode: { label: "Mode", options: ["off", "soft", "hard"], value: auth["/"]?.mode ?? "off", hint: "`hard` requires a sign-in" },
+      mode: {
+        label: "Mode",
+        options: ["off", "soft", "hard"],
+        value: auth["/"]?.mode ?? "off",
+        hint: "`hard` requires a sign-in",
+      },
       allow: {
         label: "Allowed visitors",
         type: "text area",
