@@ -166,7 +166,8 @@ fn no_other_account_gets_at_what_a_server_stores() {
     }
     // Apps own their files, with the modes that programs expect. Only they can traverse the folders above.
     let apps = data.join("apps");
-    let of_apps = ["builds", "caches", "instances", "reader", "runtimes"].map(|name| apps.join(name));
+    let of_apps =
+        ["builds", "caches", "instances", "reader", "runtimes", "team-tmp"].map(|name| apps.join(name));
     found.retain(|path| *path != apps && !of_apps.iter().any(|folder| path.starts_with(folder)));
     assert_eq!(found, Vec::<PathBuf>::new());
     let user = fs::metadata(kept.join("web")).expect("there").uid();

@@ -4,8 +4,15 @@ use crate::run::Run;
 use onward_statemachine::{MemoryStore, system};
 use std::collections::BTreeSet;
 
-/// The commands whose subject is the whole site. A script's transaction reads the range of all keys.
-const SCANS: &[&str] = &["Ipam.SetPlan", "Kv.Txn", "Recovery.Begin", "Recovery.EndDrill"];
+/// The commands whose subject is the whole site. A script's transaction reads the range of all keys, and a team's
+/// deletion checks that no other app uses its secrets and files.
+const SCANS: &[&str] = &[
+    "Ipam.SetPlan",
+    "Kv.Txn",
+    "Recovery.Begin",
+    "Recovery.EndDrill",
+    "Teams.Purge",
+];
 
 /// Each object has `zz` in its name.
 const OBJECTS: &str = r"

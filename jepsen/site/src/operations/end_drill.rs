@@ -16,7 +16,11 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     site.expect("the drill has ended", has_ended).await?;
     site.join_others(first, true).await?;
     for app in &site.apps {
-        for member in site.members(app, "").await? {
+        // A retired member stays listed for its data, after its app is deleted.
+        let retired = site.members(app, "retired").await?;
+        let mut members = site.members(app, "").await?;
+        members.retain(|member| retired.iter().all(|it| it.name != member.name));
+        for member in members {
             site.insist(&format!("app start {}", member.name)).await?;
         }
         site.insist(&format!("app start {}", app.holder())).await?;
