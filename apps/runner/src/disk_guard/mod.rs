@@ -41,8 +41,11 @@ const PATIENCE: Duration = Duration::from_secs(2);
 const RUNTIME_INTERVAL: Duration = Duration::from_secs(60);
 const STOP_GRACE: Duration = Duration::from_millis(500);
 /// How long the alarm about a stopped app stays after the shortage.
-const ALARM_TIME: Duration = Duration::from_secs(300);
+const ALARM_TIME: Duration = Duration::from_secs(60);
 const MIB: u64 = 1 << 20;
+/// On a small disk, less would stop an app for its ordinary work.
+const ALLOWANCE_MIN: u64 = 4 * MIB;
+const ALLOWANCE_INODES_MIN: u64 = 100;
 
 /// What can run out.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -439,6 +442,8 @@ impl Disk {
             "nearly full"
         };
         let mut allowance = self.reserve.scaled(1, 12);
+        allowance.bytes = allowance.bytes.max(ALLOWANCE_MIN);
+        allowance.inodes = allowance.inodes.max(ALLOWANCE_INODES_MIN);
         if self.now.total.inodes == 0 {
             allowance.inodes = u64::MAX;
         }
