@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 const DIRECTORY_STEPS: [&str; 5] = ["unpacking", "switching", "checking", "loading", "reverting"];
 
-/// Data that holds one word. Backup 1 has `monday`, and backup 2 cannot be loaded.
+/// Data that holds one word. The last backup cannot be loaded, and the one before it has `monday`.
 struct Subject<'a> {
     cluster: &'a Cluster,
     app: String,
@@ -58,11 +58,11 @@ impl<'a> Subject<'a> {
         let app = service_app(cluster, "shop");
         home(cluster, &app);
         told(cluster, "addon backup shop postgres");
-        // A dump is loaded with an empty search path, in which this check fails.
+        // A dump turns this setting off, so the check fails while the dump is loaded.
         sql(
             cluster,
             "shop",
-            "CREATE FUNCTION valid() RETURNS bool LANGUAGE plpgsql AS 'BEGIN PERFORM FROM words; RETURN true; END'; \
+            "CREATE FUNCTION valid() RETURNS bool LANGUAGE plpgsql AS $$BEGIN RETURN current_setting('check_function_bodies'); END$$; \
              ALTER TABLE words ADD CONSTRAINT bad CHECK (valid())",
         );
         told(cluster, "addon backup shop postgres");
@@ -130,18 +130,26 @@ impl<'a> Subject<'a> {
 
     /// Restores each backup once per step, with a fault in that step.
     fn check(&self, mut fault: impl FnMut(&Self)) {
-        for backup in [1, 2] {
+        // An add-on's automatic first backup may precede both, and lack the tables.
+        let listed = self.backups().expect("a response");
+        let numbers = listed["backups"].as_array().into_iter().flatten();
+        let bad = numbers
+            .filter_map(|it| it["backup"].as_u64())
+            .max()
+            .expect("a backup");
+        let good = bad - 1;
+        for backup in [good, bad] {
             for step in self.steps {
                 (self.write)(self.cluster, "tuesday");
                 self.restore_until(backup, step);
                 fault(self);
                 eventually("the restore ends", || self.is_idle());
                 let failure = self.backups().expect("a response")["failure"].clone();
-                assert!(failure.is_string() || backup == 1, "{step}");
+                assert!(failure.is_string() || backup == good, "{step}");
                 let expected = match failure.as_str() {
                     None => &["monday"][..],
                     // Onward cannot know whether an external server has committed, and says so.
-                    Some(failure) if failure.contains("was interrupted") && backup == 1 => {
+                    Some(failure) if failure.contains("was interrupted") && backup == good => {
                         &["monday", "tuesday"]
                     }
                     Some(_) => &["tuesday"],
