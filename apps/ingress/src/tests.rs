@@ -212,11 +212,11 @@ async fn says_what_is_wrong() {
 #[tokio::test]
 async fn an_instance_that_cannot_be_reached_gets_another_look_at_the_table() {
     let bed = Bed::new().await;
-    // A port on which nobody listens.
-    let gone = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let dead = gone.local_addr().unwrap().port();
-    drop(gone);
-    bed.route(1, dead);
+    // Nobody listens on this port, and nobody else can take it.
+    let dead = tokio::net::TcpSocket::new_v4().unwrap();
+    dead.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    bed.route(1, dead.local_addr().unwrap().port());
+    let upstream = bed.ingress.shared.table.borrow().upstreams(&Name("web".into()))[0].clone();
     let port = server(|request: Request<Incoming>| async move {
         let body = request.into_body().collect().await.unwrap().to_bytes();
         String::from_utf8_lossy(&body).into_owned()
@@ -227,8 +227,8 @@ async fn an_instance_that_cannot_be_reached_gets_another_look_at_the_table() {
         .body(Full::from("kept"))
         .unwrap();
     let (answer, ()) = tokio::join!(bed.send(request), async {
-        while bed.ingress.in_flight(&Name("web".into()), Ordinal(1)) == 0 {
-            tokio::task::yield_now().await;
+        while !upstream.is_avoided() {
+            tokio::time::sleep(Duration::from_millis(1)).await;
         }
         bed.route(2, port);
     });

@@ -337,9 +337,9 @@ mod tests {
 
     #[tokio::test]
     async fn says_at_which_address_nobody_listened() {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let port = listener.local_addr().unwrap().port();
-        drop(listener);
+        let closed = tokio::net::TcpSocket::new_v4().unwrap();
+        closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
+        let port = closed.local_addr().unwrap().port();
         let target = target("127.0.0.1", port, "shop.example");
         let wrong = until_healthy(&target, &health(Probe::Tcp, 100))
             .await

@@ -81,9 +81,9 @@ async fn put(client: &Client) -> Answer {
 
 #[tokio::test]
 async fn a_connection_that_never_stood_carried_nothing() {
-    let listener = TcpListener::bind("127.0.0.1:0").expect("a port");
-    let address = listener.local_addr().expect("an address");
-    drop(listener);
+    let closed = tokio::net::TcpSocket::new_v4().expect("a socket");
+    closed.bind(([127, 0, 0, 1], 0).into()).expect("a port");
+    let address = closed.local_addr().expect("an address");
     assert_eq!(put(&client(address)).await.outcome, Outcome::Fail);
 }
 
