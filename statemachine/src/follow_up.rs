@@ -4,7 +4,7 @@
 use crate::Command;
 use crate::core::{Fault, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, instances};
+use crate::deployments::{addons, data, instances};
 use crate::log::system;
 
 pub(crate) const FEATURE_LEVEL: u32 = 12;
@@ -28,6 +28,16 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
             report: addons::Report::Ensured { .. },
             ..
         }) if addons::deploys_when_ready(view, id)? => release(view, &id.app).map(Vec::from_iter),
+        // The archive may have commits that the promoted member lacks. They stay recoverable in a period of their own.
+        Command::Addons(addons::Command::Replication {
+            id,
+            command: addons::replication::Command::Promote { .. },
+        }) => {
+            let service = addons::get(view, id)?.and_then(|addon| addon.service);
+            Ok(Vec::from_iter(
+                service.map(|it| data::DirectoryCommand::CloseChain.on(&it.app)),
+            ))
+        }
         Command::Teams(command) => crate::teams::follow_ups(view, command),
         _ => Ok(Vec::new()),
     }

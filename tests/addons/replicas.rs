@@ -361,6 +361,37 @@ fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
     is_gone(&cluster, &members[1].name);
 }
 
+/// Loses the service app and one more member. Returns the survivor, which has every commit.
+fn lose_two_members(cluster: &Cluster) -> Member {
+    told(cluster, "settings set apps.lost_after_s=3");
+    let members = create(cluster, "");
+    told(cluster, "addon backup shop postgres");
+    sql(cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    for member in &members[..2] {
+        send(&machine(cluster, member), Signal::SIGKILL);
+    }
+    members[2].clone()
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
+    let cluster = start(1, 5, &[]);
+    let survivor = lose_two_members(&cluster);
+    let service = service_app(&cluster, "shop");
+    eventually_within(PATIENCE, "the service app waits for its node", || {
+        !json(&cluster, &format!("app get {service}"))["data"]["waiting_since"].is_null()
+    });
+    let refusal = cluster.refusal(&["app", "start", &service, "--without-data", "--yes"]);
+    assert!(refusal.contains("addon promote"), "{refusal}");
+    told(&cluster, "addon restore shop postgres --yes");
+    eventually_within(PATIENCE, "the survivor is retired", || {
+        with_role(&cluster, "retired").contains(&survivor)
+    });
+    whole(&cluster);
+    assert!(told(&cluster, &format!("app data list {}", survivor.name)).contains("current"));
+}
+
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn options_restores_and_the_return_to_one_server_keep_every_commit() {

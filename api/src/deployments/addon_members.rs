@@ -4,7 +4,7 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::request::{Call, Json, Path};
-use crate::wire::addons::{Addon, AddonMember, SwitchOver};
+use crate::wire::addons::{Addon, AddonMember, Promote, SwitchOver};
 use onward_statemachine::deployments::addons::Id;
 use onward_statemachine::deployments::addons::replication::{self, Event, Group, Meaning, MemberState};
 use onward_statemachine::deployments::apps::Name;
@@ -15,6 +15,8 @@ endpoints! {
     tag "deployments";
     /// Make a standby of a replicated add-on its primary
     ADDON_SWITCH_OVER => switch_over, Named(Write, App), writes, body<SwitchOver>, done;
+    /// Make the only remaining member of a replicated add-on its primary, and give up any commits that it lacks
+    ADDON_PROMOTE => promote, Named(Write, App), writes, body<Promote>, done;
 }
 
 async fn switch_over(
@@ -29,6 +31,21 @@ async fn switch_over(
     };
     let to = request.to.map(Name);
     let command = replication::Command::SwitchOver { to }.on(&id);
+    app.propose(call, command).await?.answer()
+}
+
+async fn promote(
+    app: App,
+    Path((name, kind)): Path<(String, String)>,
+    call: Call,
+    Json(request): Json<Promote>,
+) -> Answer {
+    let id = Id {
+        app: Name(name),
+        kind,
+    };
+    let member = Name(request.member);
+    let command = replication::Command::Promote { member }.on(&id);
     app.propose(call, command).await?.answer()
 }
 
@@ -120,6 +137,7 @@ pub(super) fn describe(event: Event) -> (&'static str, Option<String>) {
         Event::Dissolved { .. } => ("replication_ended", None),
         Event::Reset => ("members_reset", None),
         Event::Forgotten { member } => ("member_removed", Some(member.0)),
+        Event::Promoted { member } => ("member_promoted", Some(member.0)),
         Event::Expired { key } => ("lease_expired", Some(key)),
         Event::Written { key, value } => match value.map(|value| value.meaning) {
             Some(Meaning::Leader(member)) => ("primary_elected", Some(member.0)),
@@ -134,7 +152,7 @@ pub(super) fn describe(event: Event) -> (&'static str, Option<String>) {
                 };
                 ("member_reported", Some(format!("{member}: {state}")))
             }
-            Some(Meaning::Other) => ("key_written", Some(key)),
+            Some(Meaning::Other | Meaning::PromotedAt(_)) => ("key_written", Some(key)),
             None => ("key_deleted", Some(key)),
         },
     }

@@ -48,6 +48,7 @@ declare! {
     TEAM_DISK_USAGE = GET "/v1/teams/{team}/disk-usage";
     TEAM_SUSPEND = PUT "/v1/teams/{team}/suspension";
     TEAM_RESUME = DELETE "/v1/teams/{team}/suspension";
+    TEAM_PURGE_CHECK = GET "/v1/teams/{team}/purge";
     TEAM_PURGE = POST "/v1/teams/{team}/purge";
     TEAM_POLICY_SET = PUT "/v1/team-policy";
     TEAM_DEFAULTS_GET = GET "/v1/team-defaults";
@@ -115,6 +116,7 @@ declare! {
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
     ADDON_UPGRADE = POST "/v1/apps/{app}/addons/{addon}/upgrade";
+    ADDON_PROMOTE = POST "/v1/apps/{app}/addons/{addon}/promote";
     ADDON_SWITCH_OVER = POST "/v1/apps/{app}/addons/{addon}/switchover";
     ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
     ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";

@@ -127,7 +127,7 @@ alarms! {
 
     /// A replicated database has no primary, and a member waits for its node.
     MemberUnavailable { member: Name, app: Name, node: NodeId }
-    ("data_node", "apps", Critical, "addon-replication.md#after-a-restore-of-the-cluster") {
+    ("data_node", "apps", Critical, "addon-replication.md#promote-the-last-member") {
         about(App, app, format!(
             "member `{member}` of the database of app `{app}` is waiting for node {node}, and may have the latest commits: \
              start that machine, and let it join again if the cluster was restored"
@@ -136,14 +136,19 @@ alarms! {
     }
 
     /// A member of a replicated database has failed. Critical if the database accepts no writes.
-    ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, accepts_writes: bool }
+    ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, accepts_writes: bool, survivor: Option<Name> }
     ("addon_replicas", "apps", Varies, "addon-replication.md#failures") {
         let state = if *accepts_writes { "has lost a member" } else { "has no primary with a synchronous standby" };
         let names = Vec::from_iter(failed.iter().map(|member| format!("`{member}`"))).join(", ");
         let members = if names.is_empty() { names } else { format!(" (not working: {names})") };
-        about(App, app, format!("add-on `{addon}` of app `{app}` {state}{members}"))
-            .command(": see ", format!("addon members {app} {addon}"))
-            .critical_if(!accepts_writes)
+        let description = about(App, app, format!("add-on `{addon}` of app `{app}` {state}{members}")).critical_if(!accepts_writes);
+        match survivor {
+            Some(member) => description.command(
+                ": only one member runs, and it may lack the latest commits. Start another. If both are permanently lost, run ",
+                format!("addon promote {app} {addon} {member}"),
+            ),
+            None => description.command(": see ", format!("addon members {app} {addon}")),
+        }
     }
 
     /// An app's data directory is missing, empty or superseded.

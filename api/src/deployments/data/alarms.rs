@@ -24,8 +24,15 @@ pub(crate) fn critical(
     }
     let (app, node) = (name.clone(), data.node);
     let is_unavailable = data.waiting_since.is_some() || row.absence == Some(Absence::Removed);
-    // Only the service app has backups, and a member without its data could lose commits.
-    let group = replication::group_of(view, name)?.filter(|(_, group)| group.service() != name);
+    // Only the service app has backups, and any member that still runs has later data than those.
+    let has_other = |group: &replication::Group| {
+        group
+            .members
+            .iter()
+            .any(|it| it != name && group.state(it).is_some())
+    };
+    let group =
+        replication::group_of(view, name)?.filter(|(_, group)| group.service() != name || has_other(group));
     if let Some((id, _)) = group.filter(|_| is_unavailable) {
         alarms.push(AppAlarm::MemberUnavailable {
             member: app,

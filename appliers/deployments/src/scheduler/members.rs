@@ -47,8 +47,13 @@ fn alarms(planner: &mut Planner<'_>, Membership { id, group, .. }: &Membership) 
     planner.plan.alarms.push(AppAlarm::ReplicasMissing {
         app: id.app.clone(),
         addon: id.kind.clone(),
-        failed: group.failed().cloned().collect(),
+        failed: group
+            .failed()
+            .filter(|it| group.survivor() != Some(it))
+            .cloned()
+            .collect(),
         accepts_writes: group.accepts_writes(),
+        survivor: group.survivor().cloned(),
     });
 }
 
@@ -87,7 +92,8 @@ fn rebuild(planner: &mut Planner<'_>, name: &Name, app: &App, member: &Membershi
         // Without another node, the member is better off with the data that it has.
         planner.placer.for_data(app, &app.process(&app.next))?;
         let is_removed = app.directories.absence == Some(Absence::Removed);
-        since.plus(if is_removed { 0 } else { delay_ms })
+        let is_given_up = is_removed || group.is_promoted_since(since);
+        since.plus(if is_given_up { 0 } else { delay_ms })
     } else if app.directories.problem().is_some() {
         planner.observed.now
     } else if group.state(name) == Some(MemberState::Detached) && app.directories.obsolete.is_empty() {

@@ -99,12 +99,18 @@ pub(super) async fn export(session: &mut Session<'_>, Export { target, file, for
         return Ok(());
     };
     may_write(&path, force)?;
-    let failed = |error: io::Error| Failure::Refused(format!("{}: {error}", path.display()));
-    let mut part = private_temporary_for(&path).map_err(failed)?;
-    let bytes = dump(session, &target, Some(part.as_file_mut())).await?;
-    part.as_file().sync_all().map_err(failed)?;
-    part.persist(&path).map_err(|error| failed(error.error))?;
+    let bytes = save_dump(session, &target, &path).await?;
     report(session, &target, bytes, &format!("saved {}", path.display()))
+}
+
+/// Returns the size of the dump.
+pub(crate) async fn save_dump(session: &mut Session<'_>, target: &Target, path: &Path) -> Result<u64> {
+    let failed = |error: io::Error| Failure::Refused(format!("{}: {error}", path.display()));
+    let mut part = private_temporary_for(path).map_err(failed)?;
+    let bytes = dump(session, target, Some(part.as_file_mut())).await?;
+    part.as_file().sync_all().map_err(failed)?;
+    part.persist(path).map_err(|error| failed(error.error))?;
+    Ok(bytes)
 }
 
 pub(super) async fn import(

@@ -1,10 +1,10 @@
-//! `onward addon members` and `switchover`.
+//! `onward addon members`, `switchover` and `promote`.
 
 use super::{POLL_INTERVAL, START_TIMEOUT, Target};
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, printable, size};
 use clap::Args;
 use onward_api_client::client::Consistency;
-use onward_api_client::wire::addons::{Addon, AddonMember, SwitchOver};
+use onward_api_client::wire::addons::{self as wire, Addon, AddonMember, SwitchOver};
 use std::time::Instant;
 
 /// Arguments of `addon switchover`.
@@ -15,6 +15,18 @@ pub struct Switchover {
     /// The member that is to become the primary [default: a synchronous standby]
     #[arg(long, value_name = "MEMBER")]
     to: Option<String>,
+}
+
+/// Arguments of `addon promote`.
+#[derive(Debug, Args)]
+pub struct Promote {
+    #[command(flatten)]
+    target: Target,
+    /// The member that is to become the primary
+    member: String,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
 }
 
 pub(super) fn primary(addon: &Addon) -> Option<&AddonMember> {
@@ -107,6 +119,51 @@ pub(super) async fn switch_over(session: &mut Session<'_>, Switchover { target, 
     }
     Err(Failure::Unknown(format!(
         "no standby has taken over after {} s; see `onward addon members {app} {kind}`",
+        START_TIMEOUT.as_secs()
+    )))
+}
+
+pub(super) async fn promote(session: &mut Session<'_>, Promote { target, member, yes }: Promote) -> Result {
+    let Target { app, kind } = &target;
+    let name = printable(&member);
+    let addon = target.get(&session.client).await?;
+    let refusal = match primary(&addon) {
+        _ if addon.members.iter().all(|it| it.name != member) => Some(format!("has no member `{name}`")),
+        Some(primary) => Some(format!("already has the primary {}", printable(&primary.name))),
+        None => None,
+    };
+    if let Some(refusal) = refusal {
+        return Err(Failure::Refused(format!(
+            "{target} {refusal}; see `onward addon members {app} {kind}`"
+        )));
+    }
+    session.output.confirm(
+        &format!("continue {target} with the data of {name}, and permanently discard any later commits of the other members"),
+        yes,
+    )?;
+    let mut request = wire::Promote::default();
+    request.member.clone_from(&member);
+    let requested = session.client.addon_promote(app, kind, &request).await?;
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(requested.revision));
+    let started = Instant::now();
+    while started.elapsed() < START_TIMEOUT {
+        if let Some(addon) = target.find(&client).await?
+            && primary(&addon.value).is_some_and(|it| it.name == member)
+        {
+            return session.output.done(&addon, |_| {
+                format!(
+                    "member {name} is the primary of {target}. Writes wait until another member is cloned, which requires a second \
+                     node; see `onward addon members {app} {kind}`"
+                )
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+    Err(Failure::Unknown(format!(
+        "member {name} has not taken over after {} s; see `onward logs {name}`",
         START_TIMEOUT.as_secs()
     )))
 }

@@ -7,6 +7,8 @@ mod options;
 mod restore;
 mod upgrade;
 
+pub(crate) use dumps::save_dump;
+
 use super::declare::has_code;
 use super::logs::{self, LogOptions};
 use super::reason::brief;
@@ -106,6 +108,11 @@ commands! {
             "addon switchover shop postgres --to shop-postgres-1a2b3c4d",
         ])]
         Switchover(members::Switchover) => members::switch_over,
+        /// Continue with the only remaining member of a replicated database
+        ///
+        /// Use this if the other two members are permanently lost. Any commits that the member lacks are lost.
+        #[command(after_help = examples!["addon promote shop postgres shop-postgres-1a2b3c4d"])]
+        Promote(members::Promote) => members::promote,
         /// Print the logs of an add-on's server
         #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
         Logs(Logs) => print_logs,
@@ -166,6 +173,13 @@ impl fmt::Display for Target {
 }
 
 impl Target {
+    pub(crate) fn of(addon: &Addon) -> Self {
+        Target {
+            app: addon.app.clone(),
+            kind: addon.addon.clone(),
+        }
+    }
+
     async fn find(&self, client: &Client) -> Result<Option<Stamped<Addon>>> {
         let Stamped {
             value,

@@ -2,7 +2,7 @@
 
 use super::{Check, backups, violation};
 use crate::operator::{PATIENCE, items, pause, text};
-use crate::site::{App, Site};
+use crate::site::{App, Member, Site};
 use crate::timeline::Topic;
 use anyhow::ensure;
 use serde_json::Value;
@@ -90,6 +90,25 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
     let suggests = |command: &str| message.contains(&format!("`onward {command}"));
     if suggests("recovery status") {
         return Ok(site.run("recovery cancel --all --yes").await.is_ok());
+    }
+    if let Some((_, rest)) = message.split_once("`onward addon promote ") {
+        let app = site.managed();
+        let members = site.members(app, "").await?;
+        // The operator waits for members whose nodes will return.
+        let is_lost = |it: &&Member| it.host.is_none_or(|host| !site.host(host).is_enabled());
+        let arguments = rest.split('`').next().unwrap_or_default();
+        return Ok(members.iter().filter(is_lost).count() == 2
+            && site
+                .run(&format!("addon promote {arguments} --yes"))
+                .await
+                .is_ok());
+    }
+    // A replaced member's machine has returned. The ledger finds any record that only its copy has.
+    for member in site.members(site.managed(), "").await?.iter().skip(1) {
+        let line = format!("app data acknowledge {}", member.name);
+        if suggests(&line) {
+            return Ok(site.run(&line).await.is_ok());
+        }
     }
     let is_about = |app: &&App| message.contains(&format!("`{}`", app.holder()));
     let Some(app) = site.apps.iter().find(is_about) else {

@@ -1,10 +1,10 @@
 //! Add-ons, for clients.
 
 use crate::endpoints::{
-    ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_REMOVE, ADDON_SWITCH_OVER, ADDON_UPGRADE,
+    ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_PROMOTE, ADDON_REMOVE, ADDON_SWITCH_OVER, ADDON_UPGRADE,
 };
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::{AddonOptions, Addons, SwitchOver, UpgradeAddon};
+use crate::wire::addons::{AddonOptions, Addons, Promote, SwitchOver, UpgradeAddon};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
@@ -57,5 +57,11 @@ impl Client {
     pub async fn addon_remove(&self, app: &str, addon: &str, abandon: bool) -> Done {
         let call = ADDON_REMOVE.with(&[&app, &addon])?.maybe("confirm", Some(app));
         self.call(call.maybe("abandon", abandon.then_some("true"))).await
+    }
+
+    /// Makes the only remaining member of a replicated add-on its primary, and gives up any commits that it lacks.
+    pub async fn addon_promote(&self, app: &str, addon: &str, request: &Promote) -> Done {
+        self.call(ADDON_PROMOTE.with(&[&app, &addon])?.json(request))
+            .await
     }
 }

@@ -2,7 +2,8 @@
 
 use crate::endpoints::{
     APP_SHARE, APP_UNSHARE, TEAM_ASSIGN, TEAM_DEFAULTS_GET, TEAM_DEFAULTS_SET, TEAM_DELETE, TEAM_DISK_USAGE,
-    TEAM_GET, TEAM_LIST, TEAM_POLICY_SET, TEAM_PURGE, TEAM_RESUME, TEAM_SET, TEAM_SUSPEND, TEAM_TERMS_SET,
+    TEAM_GET, TEAM_LIST, TEAM_POLICY_SET, TEAM_PURGE, TEAM_PURGE_CHECK, TEAM_RESUME, TEAM_SET, TEAM_SUSPEND,
+    TEAM_TERMS_SET,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::teams::{Assign, Defaults, DiskUsage, Policy, Quota, Team, Terms};
@@ -80,5 +81,10 @@ impl Client {
     /// Starts deleting a team with everything that it owns. The team exists until that is complete.
     pub async fn team_purge(&self, name: &str) -> Done {
         self.call(TEAM_PURGE.with(&[&name])?).await
+    }
+
+    /// Fails as [`Client::team_purge`] would, and changes nothing.
+    pub async fn team_purge_check(&self, name: &str) -> Done {
+        self.read(TEAM_PURGE_CHECK.with(&[&name])?).await
     }
 }

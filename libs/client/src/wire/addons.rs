@@ -99,6 +99,16 @@ pub struct SwitchOver {
     pub to: Option<String>,
 }
 
+/// Makes the only remaining member the primary.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = PromoteMember)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct Promote {
+    /// The name of that member.
+    pub member: String,
+}
+
 /// Changes the major version of a managed PostgreSQL server. The data of the present version is kept.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]

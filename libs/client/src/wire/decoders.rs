@@ -214,6 +214,7 @@ decoders! {
     access::Rules,
     access::Ticket,
     addons::AddonOptions,
+    addons::Promote,
     addons::SwitchOver,
     addons::UpgradeAddon,
     app_data::Import,

@@ -102,7 +102,7 @@ impl Needs for Command {
             | Command::Upgrade { id, .. }
             | Command::Replication {
                 id,
-                command: replication::Command::SwitchOver { .. },
+                command: replication::Command::SwitchOver { .. } | replication::Command::Promote { .. },
             }
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));

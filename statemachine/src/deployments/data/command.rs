@@ -173,7 +173,8 @@ pub enum Refusal {
     NotRebuildable { app: Name },
     #[error(
         "the database has no primary from which to clone member `{app}`, which may have the latest commits; start the machine of that \
-         member, and let it join again if the cluster was restored"
+         member, and let it join again if the cluster was restored. If members are permanently lost, use `onward addon promote`, or \
+         `onward addon restore` if none is left"
     )]
     NoPrimary { app: Name },
 }

@@ -55,10 +55,11 @@ impl Draft<'_> {
         Ok(self.group()?.is_some_and(|group| group.can_rebuild(&self.app)))
     }
 
-    /// Without a primary, a member may have the only copy of the latest commits.
+    /// Without a primary, a member may have the only copy of the latest commits. An empty service app would replace the database.
     pub(super) fn check_has_primary(&self) -> Verdict {
         match self.group()? {
-            Some(group) if !group.is_led() && *group.service() != self.app => {
+            Some(group) if *group.service() == self.app && !group.is_strict => Ok(()),
+            Some(group) if *group.service() == self.app || !group.is_led() => {
                 self.refuse(|app| Refusal::NoPrimary { app })
             }
             _ => Ok(()),

@@ -1,6 +1,6 @@
 use super::types::*;
 use super::{Event, query};
-use crate::core::{Revision, Stop, View, check_label};
+use crate::core::{Fault, Revision, Stop, View, check_label};
 use crate::deployments::addons::{self, Id};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::data;
@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 const TEXT_BYTES_MAX: usize = 128;
 
-/// Only [`Command::SwitchOver`] is for users.
+/// Only [`Command::SwitchOver`] and [`Command::Promote`] are for users.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// Have Patroni hand over to a synchronous standby.
@@ -31,6 +31,8 @@ pub enum Command {
     Reset,
     /// The app and the data of a retired member are gone.
     Forget { member: Name },
+    /// Let the only member that runs become the primary, and give up any commits that it lacks.
+    Promote { member: Name },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -53,6 +55,10 @@ pub enum Refusal {
         "member `{member}` is the service app, and is unavailable or lacks the latest commits; retry when `onward addon members` shows it as the primary or a synchronous standby"
     )]
     Behind { member: Name },
+    #[error(
+        "cannot promote `{member}`: that requires a database without a primary, of which only this member runs and cannot be elected; see `onward addon members`"
+    )]
+    NotPromotable { member: Name },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<addons::Refusal>> {
@@ -82,6 +88,7 @@ pub(in crate::deployments::addons) fn decide(
         (Command::Reset, Some(_)) => Ok(Event::Reset),
         (Command::Dissolve, Some(group)) => dissolve(view, &addon, group),
         (Command::SwitchOver { to }, Some(group)) => switch_over(view, group, to.as_ref()),
+        (Command::Promote { member }, Some(group)) => promote(view, group, member.clone()),
         (Command::Expire { key, expect }, Some(group)) => {
             if group.keys.get(key).map(|entry| entry.modified) != Some(*expect) {
                 return refuse(Refusal::Outdated);
@@ -142,7 +149,7 @@ fn form(
 fn dissolve(view: &dyn View, addon: &addons::Addon, group: &Group) -> Result<Event, Stop<addons::Refusal>> {
     let service = group.service();
     let is_superseded = query::is_superseded(view, group)?;
-    let is_redundant = group.is_in_sync(service);
+    let is_redundant = group.is_in_sync(service) && (!is_superseded || has_former_data(view, service)?);
     if !addon.is_removing() {
         if data::directories(view, service)?.operation.is_some() {
             return refuse(Refusal::Busy);
@@ -156,6 +163,15 @@ fn dissolve(view: &dyn View, addon: &addons::Addon, group: &Group) -> Result<Eve
         is_redundant,
         is_superseded,
     })
+}
+
+/// Whether the directory that a restore has replaced is known to exist. It is not if its node or its disk was lost.
+fn has_former_data(view: &dyn View, service: &Name) -> Result<bool, Fault> {
+    let home = data::get(view, service)?.map(|data| data.node);
+    let row = data::directories(view, service)?;
+    Ok(row.undo_copy().is_some_and(|copy| {
+        !copy.observed.is_empty && (copy.observed.kind == data::Kind::SetAside || Some(copy.node) == home)
+    }))
 }
 
 fn switch_over(view: &dyn View, group: &Group, to: Option<&Name>) -> Result<Event, Stop<addons::Refusal>> {
@@ -173,6 +189,16 @@ fn switch_over(view: &dyn View, group: &Group, to: Option<&Name>) -> Result<Even
             meaning: Meaning::SwitchoverRequested,
         }),
     })
+}
+
+fn promote(view: &dyn View, group: &Group, member: Name) -> Result<Event, Stop<addons::Refusal>> {
+    if query::is_frozen(view, group)? {
+        return refuse(Refusal::Busy);
+    }
+    if group.survivor() != Some(&member) {
+        return refuse(Refusal::NotPromotable { member });
+    }
+    Ok(Event::Promoted { member })
 }
 
 fn write(

@@ -31,6 +31,9 @@ pub enum Event {
     Forgotten {
         member: Name,
     },
+    Promoted {
+        member: Name,
+    },
 }
 
 pub(in crate::deployments::addons) fn evolve(
@@ -75,7 +78,7 @@ pub(in crate::deployments::addons) fn evolve(
             row.retired.retain(|it| it.app != *member);
             forget_member(txn, member)?;
         }
-        Event::Written { .. } | Event::Expired { .. } | Event::Reset => {
+        Event::Written { .. } | Event::Expired { .. } | Event::Reset | Event::Promoted { .. } => {
             if let Some(group) = &mut row.group {
                 change_keys(group, ctx, event);
             }
@@ -94,6 +97,7 @@ fn change_keys(group: &mut Group, ctx: &Context, event: &Event) {
     match event {
         Event::Written { key, value } => write(group, ctx, key, value.clone()),
         Event::Expired { key } => drop(group.keys.remove(key)),
+        Event::Promoted { member } => promote(group, ctx, member),
         _ => {
             group.keys.retain(|key, _| key == INITIALIZE);
             group.primary = None;
@@ -103,6 +107,21 @@ fn change_keys(group: &mut Group, ctx: &Context, event: &Event) {
     if meanings(group) != before {
         group.changed_at = ctx.now;
     }
+}
+
+/// Patroni elects only the members that its `sync` key names, and that its `failsafe` key lists if that exists.
+fn promote(group: &mut Group, ctx: &Context, member: &Name) {
+    group.keys.retain(|key, _| key != FAILSAFE && key != SWITCHOVER);
+    let in_sync = Value {
+        text: format!(r#"{{"leader":"{member}","sync_standby":null}}"#),
+        meaning: Meaning::InSync([member.clone()].into()),
+    };
+    write(group, ctx, SYNC, Some(in_sync));
+    let promoted = Value {
+        text: member.0.clone(),
+        meaning: Meaning::PromotedAt(ctx.now),
+    };
+    write(group, ctx, PROMOTED, Some(promoted));
 }
 
 fn write(group: &mut Group, ctx: &Context, key: &str, value: Option<Value>) {

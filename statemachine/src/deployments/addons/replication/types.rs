@@ -13,6 +13,9 @@ pub const LEADER: &str = "leader";
 pub const SYNC: &str = "sync";
 pub const SWITCHOVER: &str = "failover";
 pub const INITIALIZE: &str = "initialize";
+pub const FAILSAFE: &str = "failsafe";
+/// A key of Onward's own, which Patroni ignores.
+pub const PROMOTED: &str = "promoted";
 
 /// The row of an add-on that is or was replicated.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +77,8 @@ pub enum Meaning {
     /// The members that have every acknowledged commit, including the primary.
     InSync(BTreeSet<Name>),
     SwitchoverRequested,
+    /// When a user last promoted a member, and thereby gave up the others.
+    PromotedAt(Millis),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,6 +157,25 @@ impl Group {
     /// Whether the members have not continued since the cluster was restored. The group may have been dissolved after that backup.
     pub fn is_orphaned(&self) -> bool {
         self.is_unverified && self.leader().is_none()
+    }
+
+    /// The only member that runs, if it has no primary and cannot be elected because it may lack commits.
+    pub fn survivor(&self) -> Option<&Name> {
+        let mut running = self
+            .members
+            .iter()
+            .filter(|it| self.state(it).is_some_and(|it| it != MemberState::Starting));
+        running.next().filter(|member| {
+            running.next().is_none()
+                && self.leader().is_none()
+                && self.state(member) == Some(MemberState::Detached)
+                && !self.is_in_sync(member)
+        })
+    }
+
+    /// Whether a user has promoted a member since this time.
+    pub fn is_promoted_since(&self, since: Millis) -> bool {
+        matches!(self.meaning(PROMOTED), Some(Meaning::PromotedAt(at)) if *at >= since)
     }
 
     /// The members that are neither the primary nor receive its WAL.
