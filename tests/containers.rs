@@ -313,6 +313,9 @@ fn a_private_image_is_fetched_with_the_login_in_a_secret() {
     let image = format!("{address}/team/shop");
     engine.make_image(&image, "private");
     engine.push(&image, "me", "to@ken");
+    let of_team = format!("{address}/team/lab");
+    engine.make_image(&of_team, "lab");
+    engine.push(&of_team, "me", "to@ken");
 
     let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
     let keys = Keys::create(folder.path()).expect("is new");
@@ -360,6 +363,20 @@ fn a_private_image_is_fetched_with_the_login_in_a_secret() {
     ]);
     cluster.ok(&["deploy", "shop"]);
     is_served(&cluster, "shop", "private");
+
+    cluster.ok(&["team", "create", "green"]);
+    cluster.ok(&["team", "assign", "green", "app/lab", "secret/own"]);
+    cluster.ok(&["settings", "set", r#"apps.credential_teams=["red"]"#]);
+    cluster.ok(&["app", "set", "lab", "--image", &of_team, "--route", "lab.test"]);
+    let refusal = cluster.refusal(&["deploy", "lab"]);
+    assert!(refusal.contains("--login-secret"), "{refusal}");
+    let mut put = Command::new(ONWARD);
+    put.args(["secret", "put", "own", "--server", &cluster.servers()]);
+    said(&run(&mut put, &format!("https://me:to%40ken@{address}\n")));
+    cluster.ok(&["app", "set", "lab", "--login-secret", "own"]);
+    cluster.ok(&["deploy", "lab"]);
+    is_served(&cluster, "lab", "lab");
+
     let id = &containers(&engine, "shop").0[0];
     assert_eq!(
         engine.docker(&["inspect", "--format", "{{.HostConfig.Memory}}", id]),

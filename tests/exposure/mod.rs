@@ -5,6 +5,7 @@ mod disks;
 mod files;
 mod isolation;
 mod life_cycle;
+mod names;
 mod network;
 mod routes;
 mod sockets;
@@ -48,6 +49,7 @@ fn site_with_teams() -> (Secure, String) {
     std::fs::write(source.join("index.html"), OWNED).expect("writable");
     for line in [
         "team create other".to_owned(),
+        "team create another".to_owned(),
         format!("team create {OWNED}"),
         format!("team assign {OWNED} app/{OWNED} secret/{OWNED} file/{OWNED}"),
         format!("secret put {OWNED}"),
@@ -56,7 +58,11 @@ fn site_with_teams() -> (Secure, String) {
     ] {
         site.ok(&words(&line), "value");
     }
-    let outsider = site.ok(&words("token create outsider --team other"), "");
+    // For a member of only one team, the name would mean an object of that team.
+    let outsider = site.ok(
+        &words("token create outsider --role team:other --role team:another"),
+        "",
+    );
     (site, outsider)
 }
 

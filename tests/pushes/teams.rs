@@ -56,12 +56,14 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     // A first push needs no limits of its own.
     site.ok(&words("team set red --memory 1024 --cpus 1"), "");
     assert!(red.clone.git(&red.push("shop")).contains("is serving"));
-    blue.clone.refused(&blue.push("shop"), "choose another name");
     blue.clone.git(&blue.push("blog"));
     red.ok("secret put key");
     red.ok("app set shop --secret KEY=key");
-    refused(&blue.run("app set blog --secret KEY=key"), "read secret/key");
-    refused(&blue.run("logs shop"), "read app/shop");
+    refused(
+        &blue.run("app set blog --secret KEY=key"),
+        "secret `blue--key` not found",
+    );
+    refused(&blue.run("logs shop"), "app `blue--shop` not found");
     for line in ["app list", "secret list", "team list -o wide", "status"] {
         let shown = blue.ok(line);
         assert!(
@@ -82,7 +84,11 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     assert!(!blue.ok("run blog -- env").contains("SHOP_PORT"));
     red.ok("team share shop --with blue");
     assert!(blue.ok("run blog -- env").contains("SHOP_PORT"));
-    refused(&blue.run("app get shop"), "read app/shop");
+    refused(&blue.run("app get shop"), "app `blue--shop` not found");
+
+    // The name is that of each team's own app.
+    assert!(blue.clone.git(&blue.push("shop")).contains("blue--shop"));
+    blue.ok("app delete shop --yes");
 
     // A quota stops one team and not the other.
     site.ok(&words("team set red --apps 1 --storage 0"), "");

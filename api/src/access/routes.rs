@@ -135,7 +135,8 @@ async fn get_token(app: App, Path(name): Path<String>, Params(read): Params<Read
         .answer()
 }
 
-async fn create(app: App, call: Call, Json(token): Json<CreateToken>) -> Answer {
+async fn create(app: App, call: Call, Json(mut token): Json<CreateToken>) -> Answer {
+    token.roles.iter_mut().for_each(|role| app.resolve_role(role));
     app.propose(call, AnyCommand::Access(token.try_convert()?))
         .await?
         .answer()

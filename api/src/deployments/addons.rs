@@ -94,6 +94,7 @@ async fn list(
     if usage == Some(true) && only.is_none() {
         return Err(QUERY_INVALID.because("the `usage` parameter requires the `app` parameter"));
     }
+    let only = only.map(|name| app.stored_app(&name));
     let found = app.read(fresh, |view| {
         let mut rows = match only {
             Some(name) => addons::of_app(view, &Name(name))?,
@@ -336,7 +337,7 @@ async fn remove(
     call: Call,
     Params(RemoveAddon { confirm, abandon }): Params<RemoveAddon>,
 ) -> Answer {
-    if confirm.as_ref() != Some(&name) {
+    if confirm.is_none_or(|confirm| app.stored_app(&confirm) != name) {
         return Err(QUERY_INVALID
             .because("removing an add-on deletes its data; set the `confirm` parameter to the app's name"));
     }

@@ -58,7 +58,8 @@ endpoints! {
         Some(Read, App), query<Which>, answer<AllFigures>;
 }
 
-async fn list(app: App, Params(which): Params<Which>) -> Answer {
+async fn list(app: App, Params(mut which): Params<Which>) -> Answer {
+    which.app = which.app.map(|name| app.stored_app(&name));
     let status = app.dependencies.cluster.status();
     let own = app.dependencies.apps.iter().flat_map(|apps| apps.figures());
     let mut all = AllFigures {

@@ -272,7 +272,7 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
     let object = query.object.ok_or_else(|| {
         QUERY_INVALID.because("missing query parameter `object` (for example, `?object=kv/site/name`)")
     })?;
-    let subject = subject(&object)?;
+    let subject = subject(&app.stored_object(&object))?;
     if query.page.cursor.is_some() {
         return Err(QUERY_INVALID.because("this endpoint does not support `cursor`; paginate with `before`"));
     }

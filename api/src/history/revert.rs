@@ -102,7 +102,10 @@ async fn prepare(app: &App, revert: &Revert) -> Result<ReadResult<Return>, Probl
     }
     let areas = Areas::of(Many(revert.areas.clone()))?;
     let mut subjects = changed(app, &areas, to, head).await?;
-    let named = revert.objects.iter().map(|object| subject(object.as_bytes()));
+    let named = revert
+        .objects
+        .iter()
+        .map(|object| subject(&app.stored_object(object.as_bytes())));
     let named = named.collect::<Result<Vec<_>, _>>()?;
     let at = Fresh {
         local: true,

@@ -92,7 +92,10 @@ impl Areas {
 
     fn about(self, app: &App, object: Option<&[u8]>) -> Result<Self, Problem> {
         let stored = |subject: Subject| app.dependencies.reader.read(|view| subject.stored(view));
-        let object = object.map(subject).transpose()?.map(stored);
+        let object = object
+            .map(|text| subject(&app.stored_object(text)))
+            .transpose()?
+            .map(stored);
         Ok(Areas { object, ..self })
     }
 }

@@ -43,8 +43,9 @@ query! {
 async fn plan(
     app: App,
     Params(read): Params<Read>,
-    LargeJson(manifest): LargeJson<wire::Manifest>,
+    LargeJson(mut manifest): LargeJson<wire::Manifest>,
 ) -> Answer {
+    app.resolve_manifest(&mut manifest.objects);
     let objects = Manifest::read(manifest.objects)?;
     let try_template = app.dependencies.try_boot_template;
     let seen = app
@@ -77,7 +78,8 @@ async fn plan(
     .answer()
 }
 
-async fn apply(app: App, call: Call, LargeJson(manifest): LargeJson<wire::Manifest>) -> Answer {
+async fn apply(app: App, call: Call, LargeJson(mut manifest): LargeJson<wire::Manifest>) -> Answer {
+    app.resolve_manifest(&mut manifest.objects);
     let objects = Manifest::read(manifest.objects)?;
     let seen = app.read(Fresh::default(), |view| draft(view, &objects)).await?;
     let seen = shown(&app, seen)?;

@@ -2,20 +2,24 @@
 
 use crate::server::app::{App, Dependencies};
 use crate::server::members::MEMBER;
-use crate::server::problem::{CERTIFICATE_FOREIGN, NOT_SIGNED_IN, Problem, SESSION_ENDED, TOKEN_UNKNOWN};
-use crate::server::request::Peer;
+use crate::server::problem::{
+    CERTIFICATE_FOREIGN, NOT_SIGNED_IN, PATH_INVALID, Problem, SESSION_ENDED, TOKEN_UNKNOWN,
+};
+use crate::server::request::{NamePrefix, Peer};
 use crate::server::sessions::{Claim, is_session};
+use crate::teams::names::stored_name;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use http::{HeaderValue, Method, StatusCode, header};
+use http::{HeaderValue, Method, StatusCode, Uri, header};
 use onward_access::{Caller, Name, Need, Session, hash};
 use onward_servers_registry::passwords;
 pub(crate) use onward_statemachine::access::{Kind, Verb};
 use onward_statemachine::access::{Refusal, token_of};
 use onward_statemachine::deployments::agents::kubernetes;
 use onward_statemachine::objects::Oid;
+use onward_statemachine::teams::Owned;
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
@@ -118,12 +122,15 @@ impl Allow {
     }
 }
 
-/// The name in `path` at the place of the first parameter of `template`; without any, the last segment.
+/// Where the first parameter of `template` begins; without any, its last segment.
+fn name_offset(template: &str) -> usize {
+    let last = || template.rfind('/').map_or(0, |slash| slash + 1);
+    template.find('{').unwrap_or_else(last)
+}
+
+/// The name in `path`, where the route has `template`.
 fn named(kind: Kind, template: &str, path: &str) -> Vec<u8> {
-    let place = template
-        .find('{')
-        .or_else(|| template.rfind('/').map(|slash| slash + 1));
-    let rest = path.get(place.unwrap_or(0)..).unwrap_or_default();
+    let rest = path.get(name_offset(template)..).unwrap_or_default();
     let segment = match template.contains("{*") {
         true => rest,
         false => rest.split('/').next().unwrap_or_default(),
@@ -191,7 +198,6 @@ impl Gate {
 
     /// Authenticates and authorizes the caller; from then on the request is made in their name.
     pub(crate) async fn admit(&self, request: &mut Request) -> Result<(), Problem> {
-        let need = self.allow.need(self.template, request.uri().path());
         let caller = match proof(request, self.accepts_basic())? {
             Proof::Local => Caller::Trusted,
             Proof::Secret(secret) if self.is_pull_password(&secret, request.uri().path()) => Caller::Trusted,
@@ -206,12 +212,39 @@ impl Gate {
                 Caller::Trusted
             }
         };
+        if matches!(caller, Caller::Token(_)) {
+            self.resolve_name(&caller, request)?;
+        }
+        let need = self.allow.need(self.template, request.uri().path());
         let session = self.app.session.of(caller, need);
         session.admit()?;
         if let Some(peer) = request.extensions().get::<Peer>() {
             peer.signs_in();
         }
         request.extensions_mut().insert(session);
+        Ok(())
+    }
+
+    /// Makes a request that names an object of the caller's team refer to its stored name.
+    fn resolve_name(&self, caller: &Caller, request: &mut Request) -> Result<(), Problem> {
+        let Allow::Named(_, kind) = self.allow else {
+            return Ok(());
+        };
+        let name = String::from_utf8(named(kind, self.template, request.uri().path()));
+        let Some((kind, name)) = Owned::of(kind).zip(name.ok()) else {
+            return Ok(());
+        };
+        let stored = stored_name(&self.app.session.of(caller.clone(), None), kind, &name);
+        let Some(prefix) = stored.strip_suffix(&name).filter(|prefix| !prefix.is_empty()) else {
+            return Ok(());
+        };
+        let invalid = || PATH_INVALID.because(format!("invalid name `{stored}`"));
+        let mut uri = request.uri().clone().into_parts();
+        let mut path = uri.path_and_query.ok_or_else(invalid)?.to_string();
+        path.insert_str(name_offset(self.template), prefix);
+        uri.path_and_query = Some(path.parse().map_err(|_| invalid())?);
+        *request.uri_mut() = Uri::from_parts(uri).map_err(|_| invalid())?;
+        request.extensions_mut().insert(NamePrefix(prefix.to_owned()));
         Ok(())
     }
 

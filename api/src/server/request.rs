@@ -495,12 +495,50 @@ pub(crate) struct Path<T>(pub T);
 
 impl<T> FromRequestParts<App> for Path<T>
 where
-    T: DeserializeOwned + Send,
+    T: PathParts + DeserializeOwned + Send,
 {
     type Rejection = Problem;
     async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, Problem> {
         let path = axum::extract::Path::<T>::from_request_parts(parts, app).await;
-        path.map(|axum::extract::Path(value)| Path(value))
-            .map_err(|rejection| PATH_INVALID.because(rejection.body_text()))
+        let mut value = path
+            .map_err(|rejection| PATH_INVALID.because(rejection.body_text()))?
+            .0;
+        if let Some((name, NamePrefix(prefix))) = value.name().zip(parts.extensions.get()) {
+            name.insert_str(0, prefix);
+        }
+        Ok(Path(value))
+    }
+}
+
+/// What the stored name of an object has in front of the name in the request's path.
+#[derive(Clone)]
+pub(crate) struct NamePrefix(pub String);
+
+pub(crate) trait PathParts {
+    /// The first part, if it is text.
+    fn name(&mut self) -> Option<&mut String>;
+}
+
+impl PathParts for u64 {
+    fn name(&mut self) -> Option<&mut String> {
+        None
+    }
+}
+
+impl PathParts for String {
+    fn name(&mut self) -> Option<&mut String> {
+        Some(self)
+    }
+}
+
+impl PathParts for (String, String) {
+    fn name(&mut self) -> Option<&mut String> {
+        Some(&mut self.0)
+    }
+}
+
+impl PathParts for (String, String, String) {
+    fn name(&mut self) -> Option<&mut String> {
+        Some(&mut self.0)
     }
 }

@@ -1,6 +1,7 @@
 //! Teams, their quotas and what they own.
 
 mod convert;
+pub(crate) mod names;
 mod routes;
 mod terms;
 

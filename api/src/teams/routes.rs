@@ -186,7 +186,11 @@ async fn delete(app: App, Path(name): Path<String>, call: Call) -> Answer {
 }
 
 async fn assign(app: App, Path(team): Path<String>, call: Call, Json(assign): Json<Assign>) -> Answer {
-    let objects = assign.objects.iter().map(|text| text.parse::<Object>());
+    let objects = assign
+        .objects
+        .iter()
+        .map(|text| app.stored_object(text.as_bytes()));
+    let objects = objects.map(|text| String::from_utf8_lossy(&text).parse::<Object>());
     let objects = objects
         .collect::<Result<_, _>>()
         .map_err(|error| FIELD_INVALID.because(error.to_string()))?;

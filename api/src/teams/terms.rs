@@ -39,6 +39,10 @@ endpoints! {
     TEAM_RESUME => resume,
         Named(Write, Team), writes, done;
 
+    /// Check whether a team can be deleted with its contents
+    TEAM_PURGE_CHECK => check_purge,
+        Named(Write, Team), query<Read>, done;
+
     /// Start deleting a team with its apps, data, secrets, files and tokens
     TEAM_PURGE => purge,
         Named(Write, Team), writes, done;
@@ -60,6 +64,18 @@ async fn suspend(app: App, Path(name): Path<String>, call: Call) -> Answer {
 
 async fn resume(app: App, Path(name): Path<String>, call: Call) -> Answer {
     propose(app, call, Command::Resume { name }).await
+}
+
+async fn check_purge(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
+    let command = onward_statemachine::Command::Teams(Command::Purge { name });
+    app.session.permit(&command)?;
+    let tried = app
+        .scan(read.fresh, |view| Ok(onward_node::tried(view, command)?.1))
+        .await?;
+    if let onward_statemachine::Outcome::Refused { refusal, .. } = &tried.value {
+        return Err(crate::server::problem::refused(tried.revision, refusal));
+    }
+    tried.map(|_| serde_json::Map::new()).answer()
 }
 
 async fn purge(app: App, Path(name): Path<String>, call: Call) -> Answer {

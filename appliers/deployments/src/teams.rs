@@ -3,7 +3,7 @@
 use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::data::{self, DirectoryCommand, Order};
+use onward_statemachine::deployments::data::{self, Absence, DirectoryCommand, Order};
 use onward_statemachine::deployments::{addons, agents};
 use onward_statemachine::teams::{self, Object, Owned, Owners};
 use onward_statemachine::{Command, Fault, Millis, NodeId, Outcome, View, access, alarms, files, secrets};
@@ -111,7 +111,28 @@ fn next_steps(view: &dyn View, team: &str, servers: &BTreeSet<NodeId>) -> Result
         return Ok(steps);
     }
     let objects = Owners::read(view)?.of_team(team);
-    for object in objects.iter().filter(|it| it.kind == Owned::App) {
+    let apps = || objects.iter().filter(|it| it.kind == Owned::App);
+    // After a restore, a server that has not joined again looks removed, but its machine still has the data.
+    for app in apps().map(|it| Name(it.name.clone())) {
+        let row = data::directories(view, &app)?;
+        for copy in row
+            .copies
+            .iter()
+            .filter(|_| row.absence == Some(Absence::NotRejoined))
+        {
+            if has_left(view, servers, copy.node)? {
+                steps.obstacles.push(format!(
+                    "node {} has data of app `{app}`, and has not joined since the cluster was restored; let it join. If its machine \
+                     is lost, delete the app or its add-on, and then the data with `onward app data delete`",
+                    copy.node
+                ));
+            }
+        }
+    }
+    if !steps.obstacles.is_empty() {
+        return Ok(steps);
+    }
+    for object in apps() {
         delete_app(view, object, servers, &mut steps)?;
     }
     if !steps.commands.is_empty() || !steps.obstacles.is_empty() {
@@ -136,6 +157,10 @@ fn next_steps(view: &dyn View, team: &str, servers: &BTreeSet<NodeId>) -> Result
         );
     }
     Ok(steps)
+}
+
+fn has_left(view: &dyn View, servers: &BTreeSet<NodeId>, node: NodeId) -> Result<bool, Fault> {
+    Ok(!servers.contains(&node) && agents::get(view, node)?.is_none())
 }
 
 fn delete_app(
@@ -173,7 +198,7 @@ fn delete_app(
     } else {
         let copies = data::directories(view, &app)?.copies;
         for copy in &copies {
-            let has_left = !servers.contains(&copy.node) && agents::get(view, copy.node)?.is_none();
+            let has_left = has_left(view, servers, copy.node)?;
             if has_left || copy.order != Some(Order::Delete) {
                 commands.push(
                     DirectoryCommand::Delete {

@@ -127,6 +127,9 @@ pub struct Apps {
     /// The maximum number of processes of each replica.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub pids_max: Option<u32>,
+    /// The teams that may use the site's logins; all if empty. Nodes receive it in the [`TeamPolicy`].
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub credential_teams: Vec<String>,
     /// The free space below which a node stops the apps that fill its disk, in MiB.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub disk_reserve_mib: Option<u64>,

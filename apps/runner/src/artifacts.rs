@@ -119,7 +119,10 @@ impl Artifacts {
             Recipe::Detected(plan) if let Some(image) = &plan.image => Dockerfile::of_plan(image, plan, &env),
             Recipe::Pull { image } => {
                 return Ok(Artifact::Image(
-                    self.images.fetch(image, &inputs.commit, &build, &log).await?,
+                    self.sources
+                        .images(code)
+                        .fetch(image, &inputs.commit, &build, &log)
+                        .await?,
                 ));
             }
             recipe => {
@@ -152,7 +155,12 @@ impl Artifacts {
             scratch: &self.scratch.directory,
         };
         let (assignment, writers) = (self.sources.link.assignment(), &self.environment.writers);
-        let make = Box::pin(async { Ok(self.images.make(order).await?) });
+        // The site chooses the base images of detected languages.
+        let images = match inputs.recipe {
+            Recipe::Detected(_) => self.images.clone(),
+            _ => self.sources.images(code),
+        };
+        let make = Box::pin(async { Ok(images.make(order).await?) });
         let made = writers.build(assignment.team_name(code.app), Writer::ImageBuilds, make);
         Ok(Artifact::Image(made.await?))
     }

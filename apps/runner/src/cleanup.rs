@@ -12,6 +12,8 @@ use onward_runner_host::data::Store;
 use onward_runner_host::permissions::CACHES;
 use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -31,12 +33,22 @@ pub(crate) struct Cleanup {
     pub(crate) store: Store,
     pub(crate) settings: Live<Settings>,
     pub(crate) directory: PathBuf,
+    pub(crate) team_uids: RangeInclusive<u32>,
+}
+
+/// The teams that have apps.
+fn team_numbers(assignment: &crate::Assignment) -> BTreeSet<u32> {
+    let entries = assignment.catalog.values();
+    entries
+        .filter_map(|entry| Some(entry.isolation.as_ref()?.number))
+        .collect()
 }
 
 impl Cleanup {
     pub(crate) async fn run(&self, tasks: &Tasks) {
         let task = tasks.add(NAME, Vec::new());
         let mut remove_at = Instant::now() + FILES;
+        let mut teams = BTreeSet::new();
         loop {
             task.set("rotating large logs");
             self.drivers.rotate_logs().await;
@@ -54,7 +66,9 @@ impl Cleanup {
                 let error = format!("cannot delete the saved databases of replicas (will retry): {error}");
                 show_error(&task, NAME, error);
             }
-            if Instant::now() >= remove_at {
+            // The files of a deleted team must not wait for the next round.
+            let former = std::mem::replace(&mut teams, team_numbers(&self.link.assignment()));
+            if Instant::now() >= remove_at || !former.is_subset(&teams) {
                 remove_at = Instant::now() + FILES;
                 task.set("removing unused sources and builds");
                 if let Err(error) = self.remove_unneeded().await {
@@ -63,6 +77,24 @@ impl Cleanup {
             }
             task.set("waiting");
             tokio::time::sleep(LOGS).await;
+        }
+    }
+
+    /// Every app gets a directory, but the cluster knows only those with data. This removes the others of teams without apps.
+    fn remove_empty_data_directories(&self, teams: &BTreeSet<u32>) {
+        let is_left =
+            |uid: u32| self.team_uids.contains(&uid) && !teams.contains(&(uid - self.team_uids.start()));
+        let assignment = self.link.assignment();
+        for entry in std::fs::read_dir(self.store.directory())
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            let app = Name(entry.file_name().to_string_lossy().into_owned());
+            if !assignment.catalog.contains_key(&app) && entry.metadata().is_ok_and(|it| is_left(it.uid())) {
+                // This fails unless it is empty.
+                let _ = std::fs::remove_dir(entry.path());
+            }
         }
     }
 
@@ -79,15 +111,9 @@ impl Cleanup {
         for name in [CACHES, REQUESTS] {
             retain_apps(&self.directory.join(name), &retention.apps).await;
         }
-        let assignment = self.link.confirmed_assignment().await?;
-        let teams = assignment
-            .catalog
-            .values()
-            .filter_map(|entry| entry.isolation.as_ref());
-        let (teams, directory) = (
-            BTreeSet::from_iter(teams.map(|it| it.number)),
-            self.directory.clone(),
-        );
+        let teams = team_numbers(&*self.link.confirmed_assignment().await?);
+        self.remove_empty_data_directories(&teams);
+        let directory = self.directory.clone();
         let remove =
             move || onward_runner_host::private_tmp::remove_others(&directory, |it| teams.contains(&it));
         // A failed removal is retried later.

@@ -3,12 +3,13 @@
 //! Plain processes see their team's `hosts` file in the place of the machine's, in a namespace of mounts of their own. Where
 //! the system allows none, the variables have the address. Containers get the names from their engine.
 
-use crate::Assignment;
 use crate::platform::Platform;
+use crate::{Assignment, CatalogEntry};
 use onward_runner_host::files::write_in_place;
 use onward_runner_host::team_users::Team;
 use onward_runner_host::user::{HOSTS, User};
 use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::teams;
 use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
@@ -44,39 +45,43 @@ impl PrivateNames {
         }
     }
 
-    /// The private ports of the apps that a team knows: its own, and those that are shared with it.
-    fn ports(&self, assignment: &Assignment, team: &str) -> Vec<(Name, u16)> {
+    /// The apps that a team knows, by their stored and their short names: its own, and those that are shared with it.
+    fn known<'a>(&self, assignment: &'a Assignment, team: &str) -> BTreeMap<Name, &'a CatalogEntry> {
         // Pods cannot reach private ports.
         if !self.platform.isolates_apps() {
-            return Vec::new();
+            return BTreeMap::new();
         }
-        let known = assignment
-            .catalog
-            .iter()
-            .filter(|(app, entry)| entry.is_open_to(team) && name_of(app) != self.zone);
+        let open = || {
+            assignment
+                .catalog
+                .iter()
+                .filter(|(_, entry)| entry.is_open_to(team) && entry.private_port.is_some())
+        };
+        let mut known = BTreeMap::from_iter(open().map(|(app, entry)| (app.clone(), entry)));
+        let is_own = |app: &Name| assignment.team_name(app) == team;
+        for (app, entry) in open().filter(|(app, _)| is_own(app)) {
+            let short = teams::short_name(team, &app.0).map(|name| Name(name.to_owned()));
+            known.extend(short.filter(|name| !is_own(name)).map(|name| (name, entry)));
+        }
+        known.retain(|app, _| name_of(app) != self.zone);
         known
-            .filter_map(|(app, entry)| Some((app.clone(), entry.private_port?)))
-            .collect()
     }
 
     /// The apps whose variables a program of the app `own` gets, with their ports.
     pub(crate) fn used_apps(&self, assignment: &Assignment, own: &Name, spec: &Spec) -> Vec<(Name, u16)> {
-        let mut apps = self.ports(assignment, assignment.team_name(own));
-        apps.retain(|(app, _)| {
+        let mut apps = self.known(assignment, assignment.team_name(own));
+        apps.retain(|app, entry| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
-            is_valid_name
-                && !assignment.serves_addon(app)
-                && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
+            is_valid_name && !entry.serves_addon && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
         });
-        apps
+        apps.into_iter()
+            .filter_map(|(app, entry)| Some((app, entry.private_port?)))
+            .collect()
     }
 
     /// The names that the apps of a team can resolve.
     pub(crate) fn known_to(&self, assignment: &Assignment, team: &str) -> Vec<String> {
-        self.ports(assignment, team)
-            .iter()
-            .map(|(app, _)| name_of(app))
-            .collect()
+        self.known(assignment, team).keys().map(name_of).collect()
     }
 
     fn hosts_file(&self, team: Option<&Team>) -> PathBuf {

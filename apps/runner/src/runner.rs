@@ -162,6 +162,7 @@ impl Runner {
             platform.clone(),
         ));
         let writers = Arc::new(Writers::default());
+        let team_uids = teams.uids.clone();
         let disk_guard = DiskGuard {
             link: link.clone(),
             drivers: drivers.clone(),
@@ -171,7 +172,7 @@ impl Runner {
             is_server: offline.is_none(),
             first_uid: *teams.uids.start(),
             settings: settings.clone(),
-            policy: team_policy,
+            policy: team_policy.clone(),
             writers: writers.clone(),
             report: Live::default(),
         };
@@ -188,6 +189,7 @@ impl Runner {
             git: git.clone(),
             images: images.clone(),
             files: files.clone(),
+            policy: team_policy,
         });
         let disk_space = Arc::new(DiskSpace {
             link: link.clone(),
@@ -338,6 +340,7 @@ impl Runner {
                 platform,
             },
             cleanup: Cleanup {
+                team_uids,
                 drivers: drivers.clone(),
                 directory: directory.clone(),
                 link,

@@ -1,13 +1,17 @@
 //! Resolves and fetches the source of an app: a repository, an archive or an image.
 
+use crate::TeamPolicy;
 use crate::failure::Failure;
 use crate::{AssignedRelease, Link, Report};
 use onward_node::Files;
+use onward_node::Live;
 use onward_runner_builds::{BuildError, Images};
+use onward_runner_git::is_ssh;
 use onward_runner_git::{Git, is_local};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{self, Name, Source, SourceId, Spec};
 use onward_statemachine::files::Digest;
+use onward_statemachine::teams;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -53,9 +57,28 @@ pub(crate) struct Sources {
     pub(crate) git: Arc<Git>,
     pub(crate) images: Images,
     pub(crate) files: Arc<dyn Files>,
+    pub(crate) policy: Live<TeamPolicy>,
 }
 
 impl Sources {
+    fn has_site_credentials(&self, app: &Name) -> bool {
+        let allowed = &self.policy.get().credential_teams;
+        self.link
+            .assignment()
+            .team(app)
+            .is_none_or(|team| teams::has_site_credentials(allowed, &team.name))
+    }
+
+    /// The engine's images, with the registry logins that the app may use.
+    pub(crate) fn images(&self, code: Code<'_>) -> Images {
+        // For an SSH URL, the secret is a key.
+        let secret = code
+            .login_secret
+            .filter(|_| !code.source.repository().is_some_and(is_ssh));
+        let own = secret.and_then(|name| self.git.logins_in(name));
+        self.images.logged_in(own, self.has_site_credentials(code.app))
+    }
+
     /// Git with the app's login.
     pub(crate) fn git(&self, code: Code<'_>, url: &str) -> Result<Arc<Git>, Failure> {
         // Local repositories are read as the user of the team `default`, who can also read that team's data.
@@ -67,13 +90,22 @@ impl Sources {
                 team.name
             )));
         }
-        Ok(self.git.logged_in(url, code.login_secret))
+        if code.login_secret.is_some() || self.has_site_credentials(code.app) {
+            return Ok(self.git.logged_in(url, code.login_secret));
+        }
+        if is_ssh(url) {
+            return Err(Failure::permanent(format!(
+                "the app's team may not use the site's SSH keys; add a key with `onward app set {} --login-secret SECRET`",
+                code.app
+            )));
+        }
+        Ok(self.git.anonymous())
     }
 
     /// The commit or digest that the reference means now.
     pub(crate) async fn resolve(&self, code: Code<'_>) -> Result<SourceId, Failure> {
         match code.source {
-            Source::Image { name, .. } => Ok(self.images.resolve(name, code.reference).await?),
+            Source::Image { name, .. } => Ok(self.images(code).resolve(name, code.reference).await?),
             Source::Archive { file, .. } => {
                 let (digest, _) = self.find_archive(&[code.app], file, code.reference).await?;
                 Ok(apps::archive_id(digest))

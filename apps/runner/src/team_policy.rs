@@ -2,7 +2,7 @@
 
 use onward_statemachine::teams;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Agents receive this as JSON, so it can gain fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -13,6 +13,8 @@ pub struct TeamPolicy {
     pub default_disk_mib: Option<u64>,
     /// The teams that have a disk quota of their own.
     pub disk_mib: BTreeMap<String, u64>,
+    /// As [`teams::credential_teams`].
+    pub credential_teams: BTreeSet<String>,
 }
 
 impl TeamPolicy {

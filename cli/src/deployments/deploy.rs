@@ -141,7 +141,7 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
     } else if arguments.first {
         let found = session.client.app_get(app).await?.value;
         let deploy = wire::Command::AppDeploy(AppDeploy {
-            app: app.to_owned(),
+            app: found.name.clone(),
             reference,
         });
         rollout_of(session, vec![set_paused(found, true), deploy]).await?
@@ -261,7 +261,9 @@ async fn rollout_of(session: &Session<'_>, commands: Vec<wire::Command>) -> Resu
 pub(crate) async fn cancel(session: &mut Session<'_>, app: &str) -> Result {
     let cancelled = match session.client.app_get(app).await {
         Ok(found) if found.value.spec.paused => {
-            let cancel = wire::Command::AppCancel(AppCancel { app: app.to_owned() });
+            let cancel = wire::Command::AppCancel(AppCancel {
+                app: found.value.name.clone(),
+            });
             rollout_of(session, vec![cancel, set_paused(found.value, false)]).await?
         }
         _ => session.client.app_cancel(app).await?,

@@ -169,6 +169,9 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "apps.memory_max_mib": Number, or "unlimited";
     /// Maximum number of processes per app replica. In a container, threads also count.
     "apps.pids_max": Number = "4096";
+    /// The [teams](../guides/teams.md#private-repositories-and-registries) that may use the site's logins for repositories and
+    /// registries, besides `default`.
+    "apps.credential_teams": List = "[]", or "all teams";
     /// Free space below which a node [stops the apps that fill its disk](../guides/disk-space.md), in MiB. 0 never stops them.
     "apps.disk_reserve_mib": Number, or "depends on the size of the disk";
     /// Maximum total size of each app's [data backups](../guides/app-data.md), in MiB.

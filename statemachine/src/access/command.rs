@@ -256,7 +256,7 @@ fn hint_for_members(missing: &str, teams: &[String]) -> String {
     match object.and_then(|object| object.parse::<teams::Object>().ok()) {
         Some(object) if !object.name.ends_with('*') => {
             format!(
-                "`{object}` does not belong to team `{teams}`; if you meant to create it, choose another name, because this one is taken"
+                "`{object}` does not belong to team `{teams}`; if you meant to create it, the name is taken: try again, or choose another name"
             )
         }
         _ => format!("membership in team `{teams}` does not include it"),

@@ -123,6 +123,16 @@ impl Grants {
         Vec::from_iter(self.scope().into_iter().flat_map(|scope| scope.member_of.clone()))
     }
 
+    /// The teams whose short names the caller can use: its own, and those of the apps that it has a token for.
+    pub(crate) fn teams_with_names(&self) -> BTreeSet<String> {
+        let Some(scope) = self.scope() else {
+            return BTreeSet::new();
+        };
+        let given = scope.objects.iter();
+        let given = given.filter_map(|(object, _)| scope.team_of(object.kind, object.name.as_bytes()));
+        given.map(str::to_owned).chain(scope.member_of.clone()).collect()
+    }
+
     /// How many names a team of the caller has.
     pub(super) fn names_of(&self, team: &str) -> usize {
         self.scope().map_or(0, |scope| scope.owners.of_team(team).len())

@@ -161,7 +161,9 @@ pub enum Refusal {
     Ended { name: String },
     #[error("team `{name}` is no longer being deleted, or no longer owns the object")]
     NotDeleting { name: String },
-    #[error("app `{app}` of team `{other}` uses `{object}`; first run `onward team assign {other} {object}`")]
+    #[error(
+        "app `{app}` of team `{other}`, or one of its releases, uses `{object}`; first run `onward team assign {other} {object}`"
+    )]
     UsedElsewhere {
         object: Object,
         app: Name,

@@ -12,6 +12,7 @@ mod check;
 mod command;
 mod event;
 mod inheritance;
+mod names;
 mod owners;
 mod query;
 mod quota;
@@ -23,10 +24,12 @@ pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use inheritance::{family, inherited};
+pub use names::{resolve, short_name};
 pub use owners::Owners;
 pub(crate) use query::any;
 pub use query::{
-    app_of_holder, defaults, exists, get, holders_of, is_free, list, object_exists, owner, quota_of, team_of,
+    app_of_holder, credential_teams, defaults, exists, get, has_site_credentials, holders_of, is_free, list,
+    object_exists, owner, quota_of, team_of,
 };
 pub(crate) use quota::check_quotas;
 pub use quota::{Usage, add_default_limits, usage};

@@ -2,7 +2,8 @@ use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, data, pushes, references};
-use crate::{files, secrets};
+use crate::{files, secrets, settings};
+use std::collections::BTreeSet;
 
 /// The prefixes of the holders that keep an app's archives, backups and repository in the file store.
 const HOLDERS: [&str; 3] = [apps::ARCHIVE_HOLDERS, data::HOLDERS, pushes::HOLDERS];
@@ -102,4 +103,18 @@ pub(super) fn is_in_use(view: &dyn View, object: &Object) -> Result<bool, Fault>
 /// Whether a team can claim a name.
 pub fn is_free(view: &dyn View, object: &Object) -> Result<bool, Fault> {
     Ok(owner(view, object)?.team == DEFAULT && !is_in_use(view, object)?)
+}
+
+/// The teams that may use the site's logins for repositories and registries, besides [`DEFAULT`]. Empty if all may.
+pub fn credential_teams(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
+    let values = settings::values_in_force(view, "apps.credential_teams")?;
+    let lists = values
+        .iter()
+        .filter_map(|json| serde_json::from_str::<Vec<String>>(json).ok());
+    Ok(lists.flatten().collect())
+}
+
+/// Whether a team may use the site's logins, given the result of [`credential_teams`].
+pub fn has_site_credentials(allowed: &BTreeSet<String>, team: &str) -> bool {
+    allowed.is_empty() || team == DEFAULT || allowed.contains(team)
 }

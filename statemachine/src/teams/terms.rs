@@ -7,6 +7,7 @@ use super::types::*;
 use super::{Command, Event, Refusal};
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Revision, Stop, Table, View};
 use crate::deployments::apps::{self, Name};
+use crate::deployments::releases;
 use crate::keys;
 use crate::log::system;
 use crate::recovery::{self, Work};
@@ -152,9 +153,13 @@ fn check_unused_by_others(view: &dyn View, team: &str, only: Option<&Object>) ->
         if other == team || row.deleting {
             continue;
         }
+        // A rollback reads the secrets of an earlier release again. The request has checked all but the latest.
+        let limit = if only.is_none() { usize::MAX } else { 1 };
+        let releases = releases::list(view, &app, None, limit)?.items;
         let secrets = row
             .spec
             .all_secrets()
+            .chain(releases.iter().flat_map(|(_, release)| release.spec.secrets()))
             .map(|(_, name)| Object::new(Owned::Secret, name));
         let archive = row
             .spec

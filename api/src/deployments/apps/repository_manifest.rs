@@ -12,6 +12,7 @@ use crate::wire::manifest::Difference;
 use onward_api_client::yaml;
 use onward_servers_git::Merge;
 use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::teams;
 use serde_json::{Map, Value};
 use std::collections::BTreeSet;
 
@@ -52,12 +53,20 @@ fn last_applied(spec: &apps::Spec) -> Fields {
     serde_json::from_str(json).unwrap_or_default()
 }
 
+/// The names by which the file may refer to its app and to other objects.
+pub(crate) struct Names<'a> {
+    pub(crate) app: &'a Name,
+    pub(crate) team: &'a str,
+    /// Gives a declaration the stored names of the objects that it refers to.
+    pub(crate) resolve: &'a dyn Fn(&mut Value),
+}
+
 /// The result of a push whose commit has `text` as its `onward.yaml`.
-pub(crate) fn merge(app: &Name, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
+pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
     let mut warnings = Vec::new();
     let mut last = last_applied(stored);
     let file = match text {
-        Some(text) => select(app, text, &mut warnings)?,
+        Some(text) => select(names, text, &mut warnings)?,
         None => None,
     };
     if file.is_none() && !last.is_empty() {
@@ -151,7 +160,8 @@ fn fields_of(spec: &Spec) -> Fields {
 }
 
 /// The `spec` of the app's document, without its source. `None` if the file declares nothing for the app.
-fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Option<Fields>, String> {
+fn select(names: &Names<'_>, text: &str, warnings: &mut Vec<String>) -> Result<Option<Fields>, String> {
+    let app = teams::short_name(names.team, &names.app.0).unwrap_or(&names.app.0);
     let documents = yaml::documents(text).map_err(|error| error.to_string())?;
     if documents.iter().any(|document| !document["kind"].is_string()) {
         return Err(format!(
@@ -159,9 +169,9 @@ fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Option<F
         ));
     }
     let count = documents.len();
-    let mut own = documents
-        .into_iter()
-        .filter(|document| document["kind"] == "app" && document["name"] == *app.0);
+    let mut own = documents.into_iter().filter(|document| {
+        document["kind"] == "app" && (document["name"] == app || document["name"] == *names.app.0)
+    });
     let Some(Value::Object(mut document)) = own.next() else {
         warnings.push(format!(
             "the file is ignored, because it has no document with `kind: app` and `name: {app}`"
@@ -183,6 +193,9 @@ fn select(app: &Name, text: &str, warnings: &mut Vec<String>) -> Result<Option<F
         return Err(format!(
             "unknown field `{field}`; the app's fields belong under `spec`"
         ));
+    }
+    if let Some(spec) = document.get_mut("spec") {
+        (names.resolve)(spec);
     }
     let mut file = match document.remove("spec") {
         Some(Value::Object(fields)) => fields,
@@ -325,6 +338,11 @@ fn merge_variables(current: &mut Fields, last: &Fields, file: &Fields, pair: [&s
 mod tests {
     use super::*;
     use onward_statemachine::deployments::apps::{EnvValue, ProcessName, Source};
+
+    fn merge(app: &Name, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
+        let (team, resolve) = (teams::DEFAULT, &|_: &mut Value| {});
+        super::merge(&Names { app, team, resolve }, stored, text)
+    }
 
     fn push(stored: &apps::Spec, spec: &str) -> apps::Spec {
         let text = format!("kind: app\nname: shop\nspec: {spec}\n");

@@ -148,6 +148,7 @@ async fn set(
     Json(spec): Json<Spec>,
 ) -> Answer {
     let name = Name(name);
+    let spec = app.stored_spec(&name, spec)?;
     let others = fields.and_then(|fields| without(&spec, &fields));
     let spec: Box<apps::Spec> = Box::new(spec.try_convert()?);
     let is_live = others.is_some_and(|others| others.runs_as(&spec));

@@ -6,12 +6,14 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, NOT_FOUND, Problem};
 use crate::server::request::{Call, Fresh, Json, Path};
+use crate::teams::names::stored_name;
 use crate::wire::app_data::{Import, Recover};
 use onward_access::{AuthorizedView, Denied};
 use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, BackupCommand, DirectoryCommand, Layout};
 use onward_statemachine::files::{self, Digest};
+use onward_statemachine::teams::Owned;
 use onward_statemachine::{Actor, Command, Millis, NodeId};
 
 /// How many files one log entry holds.
@@ -132,9 +134,12 @@ pub(super) async fn import(
     Json(import): Json<Import>,
 ) -> Answer {
     let target = Name(name.clone());
-    let foreign = match (import.app.map(Name), import.file) {
-        (Some(from), None) => of_app(&app, &from, import.backup).await?,
-        (None, Some(file)) => of_file(&app, &file, import.by_command).await?,
+    let foreign = match (import.app, import.file) {
+        (Some(from), None) => of_app(&app, &Name(app.stored_app(&from)), import.backup).await?,
+        (None, Some(file)) => {
+            let file = stored_name(&app.session, Owned::File, &file);
+            of_file(&app, &file, import.by_command).await?
+        }
         _ => return Err(BODY_INVALID.because("specify either `app` or `file`")),
     };
     let served = app.read(Fresh::default(), |view| addons::served_by(view, &target));
@@ -157,7 +162,7 @@ pub(super) async fn recover(
     Json(Recover { to, from, node }): Json<Recover>,
 ) -> Answer {
     let name = Name(name);
-    let source = from.map_or(name.clone(), Name);
+    let source = from.map_or(name.clone(), |from| Name(app.stored_app(&from)));
     let target = to.map(|time| Millis(time.0.timestamp_millis().try_into().unwrap_or(0)));
     if source != name {
         may_read_data(&app, &source)?;

@@ -104,6 +104,7 @@ async fn release(
 ) -> Answer {
     let name = Name(name);
     let spec = new.spec.take();
+    new.from = new.from.map(|from| app.stored_app(&from));
     let expect = new.expect_revision.map(Revision);
     let release = AnyCommand::Instances(instances::Command::Release {
         app: name.clone(),
@@ -111,7 +112,7 @@ async fn release(
     });
     let done = match (spec, expect) {
         (Some(spec), _) => {
-            let spec = Box::new((*spec).try_convert()?);
+            let spec = Box::new(app.stored_spec(&name, *spec)?.try_convert()?);
             let set = AnyCommand::Apps(apps::Command::Set { name, spec, expect });
             app.propose_together(call, vec![set, release]).await?
         }

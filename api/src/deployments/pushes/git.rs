@@ -22,7 +22,7 @@ use onward_servers_git::Service::{ReceivePack, UploadPack};
 use onward_servers_git::repository_name;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::builds;
-use onward_statemachine::{Actor, Command, Millis, Revision};
+use onward_statemachine::{Actor, Command, Millis, Revision, teams};
 
 query! {
     Service {
@@ -122,7 +122,12 @@ impl git::Api for App {
         stored: &apps::Spec,
         text: Option<&str>,
     ) -> Result<git::Merge, String> {
-        repository_manifest::merge(app, stored, text)
+        let names = repository_manifest::Names {
+            app,
+            team: &self.dependencies.reader.read(|view| teams::team_of(view, app)),
+            resolve: &|spec| self.resolve_spec(app, spec),
+        };
+        repository_manifest::merge(&names, stored, text)
     }
 
     fn explain(&self, denied: Denied) -> String {

@@ -16,6 +16,7 @@ use onward_statemachine::deployments::changes::PerApp;
 use onward_statemachine::deployments::instances::{self, Kind, RolloutNumber};
 use onward_statemachine::deployments::pushes::{self, Refs};
 use onward_statemachine::deployments::releases;
+use onward_statemachine::teams;
 use onward_statemachine::{Command, Fault, Millis, Outcome, Revision, View, files, recovery};
 use plan::{Step, Watcher};
 use polls::{Demand, Polls};
@@ -229,7 +230,9 @@ fn read_statuses(
         } else {
             None
         };
-        if let (Some(forge), Some(repository)) = (forge, spec.origin().repository()) {
+        let has_login = spec.login_secret.is_some()
+            || teams::has_site_credentials(&teams::credential_teams(view)?, &teams::team_of(view, app)?);
+        if let (Some(forge), Some(repository), true) = (forge, spec.origin().repository(), has_login) {
             let status = Status {
                 app: app.clone(),
                 forge,

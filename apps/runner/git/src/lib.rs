@@ -38,7 +38,7 @@ pub use mirror::{MIRRORS, MirrorContents, mirror_error};
 pub use size::TreeSize;
 pub use ssh::Ssh;
 pub use submodules::is_local;
-pub use upstream::Upstream;
+pub use upstream::{Upstream, is_ssh};
 
 use onward_runner_host::user::Users;
 use onward_statemachine::deployments::apps::SourceId;
@@ -148,7 +148,10 @@ impl Git {
         }
         let kept: BTreeSet<String> = repositories
             .iter()
-            .map(|it| name(&cache_key(&it.url, it.login_secret.as_deref())))
+            .flat_map(|it| {
+                [it.login_secret.as_deref(), Some(upstream::ANONYMOUS)]
+                    .map(|login| name(&cache_key(&it.url, login)))
+            })
             .collect();
         let mut entries = match tokio::fs::read_dir(&self.folder).await {
             Ok(entries) => entries,

@@ -31,13 +31,38 @@ pub(crate) fn cache_key(url: &str, login_secret: Option<&str>) -> String {
     }
 }
 
+/// Takes the place of a secret's name for apps that have no login at all. No secret has this name.
+pub(crate) const ANONYMOUS: &str = "";
+
+pub fn is_ssh(url: &str) -> bool {
+    ssh::host(url).is_some()
+}
+
 impl Git {
     /// The same caches, with the login in a secret instead of the site's logins, if there is such a secret.
     pub fn logged_in(self: &Arc<Self>, url: &str, login_secret: Option<&str>) -> Arc<Git> {
         let Some(name) = login_secret else {
             return Arc::clone(self);
         };
-        let site = self.cli.ssh.get();
+        let logins = self.logins_in(name).filter(|_| !is_ssh(url));
+        self.with_login(name, logins, ssh::host(url))
+    }
+
+    /// The same caches, without the site's logins.
+    pub fn anonymous(&self) -> Arc<Git> {
+        self.with_login(ANONYMOUS, None, None)
+    }
+
+    /// The HTTPS logins in an app's secret.
+    pub fn logins_in(&self, name: &str) -> Option<Logins> {
+        Some(Logins::Secret {
+            setting: "login_secret",
+            name: name.to_owned(),
+            secrets: self.cli.ssh.get().secrets.clone()?,
+        })
+    }
+
+    fn with_login(&self, name: &str, logins: Option<Logins>, ssh_host: Option<String>) -> Arc<Git> {
         let git = Git {
             users: self.users.clone(),
             hosted: self.hosted.clone(),
@@ -46,19 +71,9 @@ impl Git {
             login_secret: Some(name.to_owned()),
             folder: self.folder.clone(),
         };
-        let ssh_host = ssh::host(url);
-        let logins = site
-            .secrets
-            .clone()
-            .filter(|_| ssh_host.is_none())
-            .map(|secrets| Logins::Secret {
-                setting: "login_secret",
-                name: name.to_owned(),
-                secrets,
-            });
         let ssh = Ssh {
             keys: ssh_host.into_iter().map(|host| (host, name.to_owned())).collect(),
-            ..Ssh::clone(&site)
+            ..Ssh::clone(&self.cli.ssh.get())
         };
         git.log_in_with(logins, ssh);
         Arc::new(git)

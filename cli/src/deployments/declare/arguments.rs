@@ -127,7 +127,7 @@ pub struct Set {
     /// Let everybody open this path prefix without signing in; a trailing `-` removes the path; may be repeated
     #[arg(long, value_name = "PATH")]
     pub(super) public: Vec<String>,
-    /// The secret with the login for a private repository: a line https://USER:TOKEN@HOST, or an SSH private key
+    /// The secret with logins for a private repository and registries: lines https://USER:TOKEN@HOST, or an SSH private key
     #[arg(long, value_name = "SECRET")]
     pub(super) login_secret: Option<String>,
     /// Deploy new commits on the ref automatically: immediately with a webhook (see `onward app webhook`), otherwise

@@ -60,7 +60,9 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     scaling::check(spec)?;
     super::route_options::check(spec)?;
     super::auth::check(spec)?;
-    if spec.login_secret.is_some() && (source.repository().is_none() || source.pushed_to().is_some()) {
+    let is_remote_repository = source.repository().is_some() && source.pushed_to().is_none();
+    // Later levels also log in to registries with it.
+    if spec.login_secret.is_some() && !is_remote_repository && level < crate::teams::TERMS_FEATURE_LEVEL {
         return container::refuse(
             "login_secret",
             "only applies to an app whose source is a repository on another server",

@@ -34,7 +34,7 @@ use tokio_util::io::ReaderStream;
 /// How long an engine may take to report its first progress.
 const FIRST_WORD: Duration = Duration::from_secs(300);
 const LOGIN: &str = "if the registry is private, store a line https://USER:TOKEN@HOST with `onward secret put NAME` and \
-     set `apps.registries_secret` to NAME";
+     pass NAME to `onward app set APP --login-secret`, or set `apps.registries_secret` to it for the whole site";
 const HUB: &str = "docker.io";
 /// The name that logins for it have.
 const HUB_LOGIN: &str = "https://index.docker.io/v1/";
@@ -47,6 +47,8 @@ pub struct Images {
     name: String,
     /// Logins for registries.
     pub logins: Live<Option<Logins>>,
+    /// The logins of an app, which take precedence.
+    own_logins: Option<Logins>,
 }
 
 /// The URL by which the login for an image is looked up.
@@ -60,24 +62,50 @@ impl Images {
             engine,
             name: format!("onward/{cluster}"),
             logins: Live::default(),
+            own_logins: None,
         }
+    }
+
+    /// The same images, with an app's own logins, and with or without those of the site.
+    #[must_use]
+    pub fn logged_in(&self, own_logins: Option<Logins>, has_site_logins: bool) -> Self {
+        Images {
+            logins: if has_site_logins {
+                self.logins.clone()
+            } else {
+                Live::default()
+            },
+            own_logins,
+            ..self.clone()
+        }
+    }
+
+    /// In order of precedence.
+    fn login_sources(&self) -> Vec<Logins> {
+        Vec::from_iter(
+            self.own_logins
+                .iter()
+                .cloned()
+                .chain(Option::clone(&self.logins.get())),
+        )
     }
 
     /// The login for the registry of an image.
     async fn login(&self, image: &str) -> Result<Option<DockerCredentials>, BuildError> {
-        let Some(logins) = Option::clone(&self.logins.get()) else {
-            return Ok(None);
-        };
-        let login = logins.find(&registry_url(image)).await?;
-        Ok(login.map(credentials))
+        for logins in self.login_sources() {
+            if let Some(login) = logins.find(&registry_url(image)).await? {
+                return Ok(Some(credentials(login)));
+            }
+        }
+        Ok(None)
     }
 
     /// One login for each registry: that which counts for one of `images`, else the first.
     async fn all_logins(&self, images: &[String]) -> Result<HashMap<String, DockerCredentials>, BuildError> {
-        let Some(logins) = Option::clone(&self.logins.get()) else {
-            return Ok(HashMap::new());
-        };
-        let mut all: Vec<_> = logins.load().await?.into_iter().rev().map(credentials).collect();
+        let mut all = Vec::new();
+        for logins in self.login_sources().iter().rev() {
+            all.extend(logins.load().await?.into_iter().rev().map(credentials));
+        }
         for image in images {
             all.extend(
                 self.login(Source::of_image(image).image().unwrap_or_default())

@@ -152,7 +152,7 @@ pub struct Spec {
     /// effect immediately.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub auth: BTreeMap<String, Auth>,
-    /// The secret with the login for a private repository, which replaces the site's credentials: a line
+    /// The secret with the app's logins for a private repository and for registries, which take precedence over the site's: lines
     /// `https://USER:TOKEN@HOST`, or a private key for an SSH URL.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub login_secret: Option<String>,
