@@ -49,6 +49,7 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
     founding::permit(&flags, &layers.own)?;
     private::close_data(&layers.own);
     let data_dir = layers.own.data_dir.clone();
+    let has_reserve = layers.own.disk.reserve_mib != Some(0);
     let mut start = Box::pin(Server::start(layers, inherited));
     let started = tokio::select! {
         started = &mut start => started,
@@ -78,6 +79,9 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
             return Err(error);
         }
     };
+    if has_reserve {
+        crate::ballast::keep(&data_dir);
+    }
     manager::tell(&[NotifyState::Ready]);
     tokio::spawn(manager::warn_of_kill_mode());
     tokio::select! {

@@ -2,7 +2,9 @@
 //! for writes again, without anybody's help. On a real small file system: a tmpfs in a mount namespace of its own.
 
 use crate::objects;
-use crate::support::{Cluster, ONWARD, eventually};
+use crate::support::{Cluster, ONWARD, eventually, signal};
+use nix::sys::signal::Signal;
+use std::os::unix::fs::MetadataExt;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -40,7 +42,7 @@ impl Drop for Node {
 }
 
 /// The node of a cluster of one, started anew on a small disk of its own.
-fn on_a_small_disk(cluster: &Cluster) -> Node {
+fn on_a_small_disk(cluster: &Cluster, disk_mib: u64, reserve_mib: u64) -> Node {
     let node = cluster.node(1);
     cluster.kill(1);
     let file = node.dir.join("onward.toml");
@@ -54,7 +56,7 @@ fn on_a_small_disk(cluster: &Cluster) -> Node {
             .expect("a table")
             .insert(key.to_owned(), value.into());
     };
-    set("disk", "reserve_mib", RESERVE_MIB);
+    set("disk", "reserve_mib", reserve_mib);
     set("peer", "snapshot_entries", 200);
     set("peer", "snapshot_keep_entries", 10);
     std::fs::write(&file, toml::to_string(&table).expect("TOML")).expect("writable");
@@ -66,7 +68,7 @@ fn on_a_small_disk(cluster: &Cluster) -> Node {
         "mount -t tmpfs -o size=\"$1\"m none \"$2\" && exec \"$0\" serve --config \"$3\" --exit-with-parent";
     let child = Command::new("unshare")
         .args(["--map-root-user", "--mount", "sh", "-c", script, ONWARD])
-        .arg(DISK_MIB.to_string())
+        .arg(disk_mib.to_string())
         .args([&data, &file])
         .stdin(Stdio::null())
         .stdout(Stdio::null())
@@ -121,7 +123,7 @@ fn compacts_in_the_room_that_there_is(cluster: &Cluster, process: &mut Node, fir
 #[ignore = "takes minutes: `make nightly`"]
 fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
     let cluster = Cluster::start(1);
-    let mut process = on_a_small_disk(&cluster);
+    let mut process = on_a_small_disk(&cluster, DISK_MIB, RESERVE_MIB);
     let node = cluster.node(1);
     let url = |number: u64| format!("{}/v1/kv/room%2F{number}", node.http);
     let put = |number| {
@@ -203,4 +205,38 @@ fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
         process.0.try_wait().expect("a child").is_none(),
         "it was the same process all the time"
     );
+}
+
+#[test]
+fn a_server_outlives_a_program_that_takes_all_space_at_once() {
+    let cluster = Cluster::start(1);
+    let mut process = on_a_small_disk(&cluster, 1024, 100);
+    let (node, pid) = (cluster.node(1), process.0.id());
+    cluster.ok(&["kv", "put", "kept", "value"]);
+    eventually("the server holds its ballast", || {
+        let open = std::fs::read_dir(format!("/proc/{pid}/fd")).expect("it runs");
+        let mut files = open.flatten().filter_map(|fd| std::fs::metadata(fd.path()).ok());
+        files.any(|file| file.nlink() == 0 && file.len() == 64 << 20)
+    });
+    let filler = format!("/proc/{pid}/root{}/data/filler", node.dir.display());
+    // Otherwise the server would release its ballast while there is still a writer to take it.
+    signal(pid, Signal::SIGSTOP);
+    let mut file = std::fs::File::create(&filler).expect("writable");
+    std::io::copy(&mut std::io::repeat(0), &mut file).expect_err("the disk is full");
+    drop(file);
+    signal(pid, Signal::SIGCONT);
+
+    eventually("the server has released its ballast", || {
+        let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
+        log.contains("released the space")
+    });
+    eventually("writes are refused", || {
+        cluster.metric(node, "onward_raft_writes_refused") == 1.0
+    });
+    assert!(cluster.ok(&["kv", "get", "kept"]).contains("value"));
+    std::fs::remove_file(filler).expect("the filler");
+    eventually("writes succeed", || {
+        cluster.cli(&["kv", "put", "new", "value"]).status.success()
+    });
+    assert!(process.0.try_wait().expect("a child").is_none());
 }

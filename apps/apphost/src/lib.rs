@@ -244,6 +244,7 @@ impl AppHost {
             listening: self.local.published.clone(),
             errors: self.local.port_errors.clone(),
             cluster: self.cluster.to_string(),
+            connections_max: ingress.connections_max(),
             reach: ingress.reach(),
         };
         self.local.ingress_address.set(Some(listener.address()));

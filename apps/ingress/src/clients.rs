@@ -7,6 +7,7 @@
 //! Each connection stays on one of as many threads as there are processors, so that no thread has to wake another for it.
 
 use crate::hints::{Hinting, Hints};
+use crate::shares::Shares;
 use crate::{HEADER_BYTES_MAX, HEADERS_MAX, Ingress};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -67,6 +68,7 @@ pub(crate) struct Client {
 /// What connections share: how many there may be, and the threads that serve them.
 struct Capacity {
     places: Arc<Semaphore>,
+    shares: Shares<IpAddr>,
     threads: LocalPoolHandle,
 }
 
@@ -112,7 +114,8 @@ impl Ingress {
         let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
         let (mut earlier, mut later) = (Group::default(), Group::default());
         let capacity = Capacity {
-            places: Arc::new(Semaphore::new(self.shared.settings.get().connections_max)),
+            places: Arc::new(Semaphore::new(self.connections_max())),
+            shares: Shares::of(self.connections_max()),
             threads: LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from)),
         };
         let asked = async {
@@ -139,7 +142,11 @@ impl Ingress {
     async fn accept(
         &self,
         listener: &Listener<TcpListener>,
-        Capacity { places, threads }: &Capacity,
+        Capacity {
+            places,
+            shares,
+            threads,
+        }: &Capacity,
         group: &mut Group,
         task: &Task,
         end: impl Future<Output = ()>,
@@ -181,14 +188,19 @@ impl Ingress {
                     }
                 },
             };
+            // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
+            let address = peer.ip().to_canonical();
+            let share = shares.take(address);
+            if share.is_none() && !self.shared.settings.get().trusted_proxies.contain(address) {
+                continue;
+            }
             if let Err(error) = prepare(&stream, self.shared.settings.get().timeout) {
                 tracing::debug!(%peer, %error, "cannot set socket options on a client connection; using kernel defaults");
             }
             let (watcher, closing) = (group.graceful.watcher(), group.closing.clone());
             let (ingress, builder, stream) = (self.clone(), Arc::clone(&builder), stream.into_std());
-            // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
             let client = Client {
-                address: peer.ip().to_canonical(),
+                address,
                 is_encrypted,
                 hints: Hints::default(),
             };
@@ -198,7 +210,7 @@ impl Ingress {
                         .connection(&builder, stream, client, watcher, closing)
                         .await;
                 }
-                drop(place);
+                drop((place, share));
             });
         }
     }

@@ -30,6 +30,7 @@ mod rates;
 pub mod reach;
 mod respond;
 pub mod routes;
+mod shares;
 mod sign_in;
 mod table;
 pub mod traffic;
@@ -222,6 +223,11 @@ impl Ingress {
             }
             tokio::time::sleep_until(next).await;
         }
+    }
+
+    /// As [`Settings::connections_max`].
+    pub fn connections_max(&self) -> usize {
+        self.shared.settings.get().connections_max
     }
 }
 

@@ -5,6 +5,7 @@
 
 use crate::notice_loss;
 use crate::reach::Reach;
+use crate::shares::Shares;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::alarms::HostAlarm;
@@ -56,7 +57,8 @@ pub struct Published {
     pub errors: Live<BTreeMap<(Name, u16), String>>,
     /// The id of the cluster.
     pub cluster: String,
-
+    /// The connection limit of the ingress, which follows from the limit of open files.
+    pub connections_max: usize,
     pub reach: Reach,
 }
 
@@ -84,6 +86,13 @@ impl Target {
     }
 }
 
+#[derive(Clone)]
+struct Capacity {
+    places: Arc<Semaphore>,
+    /// By the app that is connected to.
+    shares: Shares<Name>,
+}
+
 struct Open {
     target: Target,
     _accepts: AbortOnDropHandle<()>,
@@ -97,7 +106,10 @@ impl Published {
     }
 
     async fn follow(&self, task: Task) {
-        let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+        let capacity = Capacity {
+            places: Arc::new(Semaphore::new(CONNECTIONS_MAX)),
+            shares: Shares::of(CONNECTIONS_MAX.min(self.connections_max)),
+        };
         let routes = self.reach.routes();
         let mut open: BTreeMap<SocketAddr, Open> = BTreeMap::new();
         loop {
@@ -122,7 +134,7 @@ impl Published {
             wanted.retain(|address, _| !open.contains_key(address));
             let mut is_whole = true;
             for (address, target) in wanted {
-                match self.listen(address, &target, &places) {
+                match self.listen(address, &target, &capacity) {
                     Ok(Some(listening)) => drop(open.insert(address, listening)),
                     Ok(None) => is_whole = false,
                     Err(error) => {
@@ -170,12 +182,7 @@ impl Published {
     }
 
     /// Opens a port; `None` where another node of the cluster on this machine has it, as in `onward dev`.
-    fn listen(
-        &self,
-        address: SocketAddr,
-        target: &Target,
-        places: &Arc<Semaphore>,
-    ) -> io::Result<Option<Open>> {
+    fn listen(&self, address: SocketAddr, target: &Target, capacity: &Capacity) -> io::Result<Option<Open>> {
         let mut claim = None;
         if target.clients.is_none() {
             let name = LocalAddr::from_abstract_name(format!("onward/{}/{address}", self.cluster))?;
@@ -200,7 +207,7 @@ impl Published {
             target.clone(),
             self.reach.clone(),
             Arc::clone(&self.callers),
-            Arc::clone(places),
+            capacity.clone(),
         );
         Ok(Some(Open {
             target: target.clone(),
@@ -320,7 +327,7 @@ async fn accept(
     target: Target,
     reach: Reach,
     callers: Arc<dyn Callers>,
-    places: Arc<Semaphore>,
+    Capacity { places, shares }: Capacity,
 ) {
     loop {
         let (mut client, from) = match listener.accept().await {
@@ -339,6 +346,9 @@ async fn accept(
         if target.clients.is_some() && !callers.admits(&target.app, local, from) {
             continue;
         }
+        let Some(share) = shares.take(target.app.clone()) else {
+            continue;
+        };
         let place = Arc::clone(&places).acquire_owned().await;
         let (
             Target {
@@ -366,7 +376,7 @@ async fn accept(
             if let Err(error) = passed.await {
                 tracing::debug!(%app, %error, "connection to an app port closed with an error");
             }
-            drop(place);
+            drop((place, share));
         });
     }
 }

@@ -17,6 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(50);
 /// Between two tries to free space.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(2);
+/// Freeing space begins with writing a snapshot, which would stop the node on a disk that is completely full.
+const RECLAIM_BYTES_MIN: u64 = 4 << 20;
 
 impl NodeCore {
     /// Measures this node's disk again and again, and frees space while it is short.
@@ -25,7 +27,8 @@ impl NodeCore {
             let mut reclaimed: Option<(Instant, Revision)> = None;
             while self.measure(limits.disk_reserve_bytes).await {
                 let own = self.disk_space.own();
-                let short = self.disk_space.own_shortage().is_some();
+                let shortage = self.disk_space.own_shortage();
+                let short = shortage.is_some_and(|own| own.free_bytes >= RECLAIM_BYTES_MIN);
                 if short && reclaimed.is_none_or(|(at, _)| at.elapsed() >= RECLAIM_INTERVAL) {
                     let before = reclaimed.map(|(_, applied)| applied);
                     let applied = self.state.applied();
