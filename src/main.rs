@@ -5,11 +5,13 @@
 
 mod access;
 mod agent;
+mod ballast;
 mod bundle;
 mod certificate;
 mod config;
 mod dev;
 mod founding;
+#[cfg(test)]
 mod help;
 mod http;
 mod init;
@@ -170,7 +172,7 @@ const HEEDING: [(&str, &[&str]); 11] = [
 /// All commands and their arguments.
 fn program() -> clap::Command {
     let heeding = [HEEDING.as_slice(), &onward_cli::HEEDING].concat();
-    help::grouped(onward_cli::shown_where_heeded(Arguments::command(), &heeding))
+    onward_cli::help::grouped(onward_cli::shown_where_heeded(Arguments::command(), &heeding))
 }
 
 const SERVE_EXAMPLES: &str = "Examples:

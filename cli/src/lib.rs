@@ -19,6 +19,7 @@ mod machines;
 mod manifest;
 mod networks;
 mod objects;
+mod platform;
 mod services;
 mod shell;
 mod site;
@@ -26,7 +27,7 @@ mod site;
 mod tests;
 
 pub use machines::inventory::read_inventory;
-pub use shell::{Consistency, EXIT_CODES, Format, Global, shown_where_heeded, text};
+pub use shell::{Consistency, EXIT_CODES, Format, Global, help, shown_where_heeded, text};
 
 use access::{git_credential, invitation, login, role, secret, team, token};
 use clap::Subcommand;

@@ -1,9 +1,9 @@
 //! Generates the CLI reference from the clap definitions.
 
 use super::page::{Page, code_list, link, sentence};
-use crate::help::GROUPS;
 use clap::builder::{PossibleValue, StyledStr};
 use clap::{Arg, ArgAction, Command};
+use onward_cli::help::GROUPS;
 
 const INTRODUCTION: &str = "# CLI reference
 

@@ -8,7 +8,7 @@ use crate::support::machine::refused;
 use crate::support::secure::Secure;
 use std::process::{Command, Output};
 
-fn as_token(site: &Secure, token: &str, line: &str) -> Output {
+pub(super) fn as_token(site: &Secure, token: &str, line: &str) -> Output {
     run(site.cli(&words(line)).env("ONWARD_TOKEN", token.trim()), "")
 }
 
@@ -67,7 +67,19 @@ fn a_team_manages_its_tokens_and_is_suspended_and_deleted() {
         "{plan}"
     );
     assert!(team_files(&site).contains("key"));
-    site.ok(&words("team delete red --purge --yes"), "");
+    let export = site.dir.path().join("export");
+    let delete = format!("team delete red --purge --yes --export {}", export.display());
+    refused(&run(&mut site.cli(&words(&delete)), ""), "--without-secrets");
+    assert!(get(&site, "red-app", "/").is_ok());
+    site.ok(&["role", "set", "revealer", "--allow", "reveal secret"], "");
+    let admin = site.ok(&words("token create exporter --role admin --role revealer"), "");
+    said(&as_token(&site, &admin, &delete));
+    let secret = std::fs::read_to_string(export.join("secrets/red-app"));
+    assert_eq!(secret.expect("exported"), "red-secret");
+    let mut tar = Command::new("tar");
+    tar.arg("-xzOf").arg(export.join("data/red-app.tar.gz"));
+    assert!(said(&run(&mut tar, "")).contains("red-secret"));
+    assert!(export.join("apps/other.yaml").exists() && export.join("files/red-app").exists());
     assert_eq!(team_files(&site), "");
     for kind in ["app", "secret", "file", "token", "team"] {
         let listed = site.ok(&[kind, "list"], "");

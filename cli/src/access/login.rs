@@ -19,7 +19,7 @@ pub struct SignIn {
     /// Sign in through the site's identity provider in a browser, instead of entering a token
     #[arg(long)]
     sso: bool,
-    /// Print the sign-in link instead of opening it with $BROWSER or `xdg-open`
+    /// Print the sign-in link instead of opening it with $BROWSER or the default browser
     #[arg(long, requires = "sso")]
     no_open: bool,
 }

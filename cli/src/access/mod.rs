@@ -7,5 +7,6 @@ pub(crate) mod role;
 pub(crate) mod secret;
 mod sso;
 pub(crate) mod team;
+mod team_export;
 mod team_life_cycle;
 pub(crate) mod token;

@@ -51,7 +51,7 @@ commands! {
         #[command(visible_alias = "rm", alias = "remove", after_help = examples![
             "team delete physics",
             "team delete physics --purge --plan",
-            "team delete physics --purge",
+            "team delete physics --purge --export physics-2027",
         ])]
         Delete(Delete) => life_cycle::delete,
     }

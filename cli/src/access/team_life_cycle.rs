@@ -1,12 +1,14 @@
 //! `onward team suspend`, `resume` and `delete`.
 
 use super::team::Named;
+use super::team_export;
 use crate::shell::{Failure, Result, Session, duration, printable};
 use chrono::{DateTime, NaiveDate};
 use clap::Args;
 use onward_api_client::client::Error;
 use onward_api_client::wire::Time;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -22,6 +24,12 @@ pub struct Delete {
     /// Only show what --purge would delete
     #[arg(long, alias = "dry-run", requires = "purge")]
     plan: bool,
+    /// First save the team's manifests, secrets, files, data and databases in this new directory
+    #[arg(long, value_name = "DIR", requires = "purge")]
+    export: Option<PathBuf>,
+    /// Leave the secrets out of the export; saving them requires the permission `reveal`
+    #[arg(long, requires = "export")]
+    without_secrets: bool,
     /// How long to wait for --purge; after this time, the deletion continues in the background
     #[arg(long, value_name = "TIME", value_parser = duration, default_value = "5m")]
     wait: Duration,
@@ -111,6 +119,7 @@ async fn plan(session: &mut Session<'_>, name: &str) -> Result<Vec<String>> {
 async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
     let name = &arguments.name;
     let lines = plan(session, name).await?;
+    session.client.team_purge_check(name).await?;
     let text = String::from_iter(lines.iter().map(|line| format!("\n  {}", printable(line))));
     let text = format!(
         "deleting team `{name}` also deletes:{}",
@@ -122,10 +131,28 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
             .show(&serde_json::json!({ "deletes": lines }), |_| format!("{text}\n"));
     }
     session.output.message(&text);
+    if let Some(directory) = &arguments.export {
+        team_export::check_empty(directory)?;
+        if !arguments.without_secrets {
+            team_export::check_secrets(session, name).await?;
+        }
+        session.output.message(team_export::OMITTED);
+    }
     session.output.confirm(
         &format!("permanently delete team `{name}` and all of this"),
         arguments.yes,
     )?;
+    if let Some(directory) = &arguments.export {
+        let saved = team_export::save(session, name, directory, !arguments.without_secrets).await;
+        saved.map_err(|failure| {
+            failure.and(&format!(
+                "; the export is incomplete, so the deletion has not begun. If team `{name}` is now suspended, `onward team resume {name}` undoes that"
+            ))
+        })?;
+        session
+            .output
+            .message(&format!("exported team `{name}` to {}", directory.display()));
+    }
     let done = session.client.team_purge(name).await?;
     session.output.message("deleting");
     let (started, mut shown) = (Instant::now(), BTreeSet::new());

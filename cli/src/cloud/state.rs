@@ -1,10 +1,10 @@
 //! The directory in which this computer stores the keys and the progress of a site.
 
+use crate::platform;
 use crate::shell::{Environment, Failure, Result, write_private};
 use serde::{Deserialize, Serialize};
-use std::fs::{DirBuilder, File};
+use std::fs::File;
 use std::io::{self, ErrorKind};
-use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 const STATE_FILE: &str = "site.json";
@@ -61,9 +61,9 @@ impl Directory {
             .as_ref()
             .ok_or_else(|| Failure::usage("cannot store the site's keys: HOME is not set"))?;
         let path = settings.join("onward/cloud").join(site);
-        let created = DirBuilder::new().recursive(true).mode(0o700).create(&path);
+        let created = platform::create_private_directory(&path);
         let lock = created
-            .and_then(|()| File::open(&path))
+            .and_then(|()| platform::directory_lock(&path))
             .map_err(|error| failed(&path, &error))?;
         if lock.try_lock().is_err() {
             return Err(Failure::usage(format!(

@@ -6,6 +6,7 @@
 mod files;
 
 use crate::deployments::backup_files;
+use crate::platform;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api_client::backup::Summary;
@@ -15,9 +16,8 @@ use onward_api_client::wire::Time;
 use onward_api_client::wire::backup::{KnownTo, Schedule};
 use onward_api_client::wire::latest::apps::App;
 use serde::Serialize;
-use std::fs::{File, Permissions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::Write;
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -266,11 +266,10 @@ impl Target {
     fn open(path: &Path, force: bool) -> Result<Target> {
         may_write(path, force)?;
         let part = path.with_added_extension("part");
-        let file = File::options()
+        let file = platform::private_options()
             .create(true)
             .truncate(false)
             .write(true)
-            .mode(0o600)
             .open(&part);
         let file = file.map_err(|error| unwritable(&part, &error))?;
         match file.try_lock() {
@@ -284,7 +283,7 @@ impl Target {
             Err(TryLockError::Error(error)) => return Err(unwritable(&part, &error)),
         }
         // A partial file left by an earlier release may be readable by others.
-        file.set_permissions(Permissions::from_mode(0o600))
+        platform::set_mode(&part, 0o600)
             .and_then(|()| file.set_len(0))
             .map_err(|error| unwritable(&part, &error))?;
         Ok(Target {
@@ -312,7 +311,7 @@ impl Target {
             Some(dir) if !dir.as_os_str().is_empty() => dir,
             _ => Path::new("."),
         };
-        let synced = File::open(dir).and_then(|dir| dir.sync_all());
+        let synced = platform::sync_directory(dir);
         synced.map_err(|error| unwritable(dir, &error))
     }
 }

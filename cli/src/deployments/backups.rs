@@ -221,7 +221,7 @@ pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<
 }
 
 /// Takes a backup, which is the first in the result.
-pub(super) async fn take(session: &mut Session<'_>, app: &str, full: bool) -> Result<Stamped<Backups>> {
+pub(crate) async fn take(session: &mut Session<'_>, app: &str, full: bool) -> Result<Stamped<Backups>> {
     let newest = |found: &Stamped<Backups>| found.value.backups.first().map(|it| it.backup);
     let before = newest(&session.client.app_backups(app).await?);
     let asked = if full {

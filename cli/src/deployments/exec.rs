@@ -1,12 +1,11 @@
 //! `onward exec` and `onward run`: commands in apps, attached to the local terminal.
 
+use crate::platform;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
-use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};
 use onward_api_client::wire::commands::TerminalSize;
 use std::io::{self, IsTerminal, Read};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 /// The default size for a terminal that reports none.
@@ -96,7 +95,7 @@ async fn execute(session: &mut Session<'_>, app: &str, which: &WhichInstance, wh
         .client
         .app_exec(app, which, what.command, terminal.then(size));
     let (input, mut command) = started.await?;
-    let raw = terminal.then(Raw::begin).flatten();
+    let raw = terminal.then(platform::TerminalMode::raw).flatten();
     let typing = tokio::spawn(hand_on(input, terminal));
     let status = loop {
         let said = command.next().await;
@@ -134,13 +133,11 @@ async fn hand_on(mut input: CommandInput, terminal: bool) {
             }
         }
     });
-    let mut resized = terminal
-        .then(|| signal(SignalKind::window_change()).ok())
-        .flatten();
+    let mut resized = terminal.then(platform::Resizes::listen).flatten();
     loop {
         let resize = async {
             match &mut resized {
-                Some(resized) => resized.recv().await,
+                Some(resized) => resized.next().await,
                 None => std::future::pending().await,
             }
         };
@@ -153,7 +150,7 @@ async fn hand_on(mut input: CommandInput, terminal: bool) {
                     std::future::pending().await
                 }
             },
-            _ = resize => input.resize(size()).await,
+            () = resize => input.resize(size()).await,
         };
         if sent.is_err() {
             return;
@@ -163,29 +160,9 @@ async fn hand_on(mut input: CommandInput, terminal: bool) {
 
 /// The size of the terminal.
 fn size() -> TerminalSize {
-    let size = rustix::termios::tcgetwinsize(io::stdout()).ok();
-    let size = size.filter(|size| size.ws_col > 0 && size.ws_row > 0);
-    size.map_or(SIZE, |size| TerminalSize {
-        columns: size.ws_col,
-        rows: size.ws_row,
+    let size = terminal_size::terminal_size_of(io::stdout());
+    size.map_or(SIZE, |(width, height)| TerminalSize {
+        columns: width.0,
+        rows: height.0,
     })
-}
-
-/// Keeps the terminal in raw mode until dropped, so that the remote command's terminal interprets Ctrl-C.
-struct Raw(Termios);
-
-impl Raw {
-    fn begin() -> Option<Self> {
-        let before = tcgetattr(io::stdin()).ok()?;
-        let mut raw = before.clone();
-        cfmakeraw(&mut raw);
-        tcsetattr(io::stdin(), SetArg::TCSANOW, &raw).ok()?;
-        Some(Raw(before))
-    }
-}
-
-impl Drop for Raw {
-    fn drop(&mut self) {
-        let _ = tcsetattr(io::stdin(), SetArg::TCSANOW, &self.0);
-    }
 }

@@ -3,7 +3,7 @@
 pub(crate) mod addons;
 pub(crate) mod app;
 pub(crate) mod backup_files;
-mod backups;
+pub(crate) mod backups;
 mod create;
 mod data;
 mod declare;

@@ -8,7 +8,6 @@ use ignore::{DirEntry, WalkBuilder};
 use std::collections::BTreeSet;
 use std::fs::{File, FileType};
 use std::io::{self, BufWriter, Read, Write};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use tar::{EntryType, Header};
 
@@ -144,7 +143,7 @@ fn add(builder: &mut tar::Builder<impl Write>, entry: &DirEntry, path: &Path) ->
         header.set_size(0);
         return builder.append_link(&mut header, path, entry.path().read_link()?);
     }
-    let mode = about.permissions().mode() & 0o777;
+    let mode = crate::platform::mode(&about);
     if about.is_dir() {
         header.set_entry_type(EntryType::Directory);
         // Builds write there, and the node removes it in the end.
@@ -187,7 +186,7 @@ mod tests {
         write("src/Grüße an alle.txt", "hello");
         std::os::unix::fs::symlink("src", folder.join("link")).expect("a link");
         fs::create_dir(folder.join("empty")).expect("a folder");
-        fs::set_permissions(folder.join("public.key"), fs::Permissions::from_mode(0o600)).expect("a mode");
+        crate::platform::set_mode(&folder.join("public.key"), 0o600).expect("a mode");
         write("made/inner.key", "x");
         let packed = |folder: &Path| {
             let archive = scratch.path().join("archive");

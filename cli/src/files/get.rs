@@ -59,6 +59,24 @@ pub(crate) async fn save(
     path: &Path,
     temporary: fn(&Path) -> io::Result<NamedTempFile>,
 ) -> Result {
+    write(session, download, path, temporary).await?;
+    let done = Done {
+        file: path.display().to_string(),
+        size: download.size(),
+        digest: download.digest(),
+    };
+    session
+        .output
+        .done(&done, |done| format!("saved {} ({})", done.file, size(done.size)))
+}
+
+/// As [`save`], without a result on standard output.
+pub(crate) async fn write(
+    session: &mut Session<'_>,
+    download: &mut FileDownload,
+    path: &Path,
+    temporary: fn(&Path) -> io::Result<NamedTempFile>,
+) -> Result {
     let failed = |error: &io::Error| Failure::Refused(format!("{}: {error}", path.display()));
     let mut part = temporary(path).map_err(|error| failed(&error))?;
     let mut drawn: Option<Instant> = None;
@@ -73,13 +91,7 @@ pub(crate) async fn save(
     if drawn.is_some() {
         session.output.redraw("");
     }
+    part.as_file().sync_all().map_err(|error| failed(&error))?;
     part.persist(path).map_err(|error| failed(&error.error))?;
-    let done = Done {
-        file: path.display().to_string(),
-        size: download.size(),
-        digest: download.digest(),
-    };
-    session
-        .output
-        .done(&done, |done| format!("saved {} ({})", done.file, size(done.size)))
+    Ok(())
 }

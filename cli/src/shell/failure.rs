@@ -126,8 +126,7 @@ fn temporary_with_mode(path: &Path, mode: u32) -> io::Result<tempfile::NamedTemp
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
     };
-    tempfile::Builder::new()
+    crate::platform::temporary_builder(mode)
         .prefix(".onward-")
-        .permissions(std::os::unix::fs::PermissionsExt::from_mode(mode))
         .tempfile_in(folder)
 }

@@ -3,12 +3,11 @@
 
 use super::failure::{Failure, Result};
 use super::global::Global;
+use crate::platform;
 use onward_api_client::client::{Client, Trust, Url};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
-use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 /// The default server address.
@@ -51,7 +50,7 @@ impl Environment {
             token: std::env::var("ONWARD_TOKEN")
                 .ok()
                 .filter(|token| !token.is_empty()),
-            settings: settings.or_else(|| Some(PathBuf::from(set("HOME")?).join(".config"))),
+            settings: settings.or_else(|| Some(PathBuf::from(set(platform::HOME)?).join(".config"))),
             data_dir: Some(set("ONWARD_DATA_DIR").map_or(DATA_DIR_DEFAULT.into(), PathBuf::from)),
         }
     }
@@ -207,17 +206,16 @@ fn url(text: &str, scheme: &str) -> Result<Url> {
 /// Writes a file that only its owner may read, whole or not at all.
 pub(crate) fn write_private(file: &Path, text: &[u8]) -> io::Result<()> {
     if let Some(folder) = file.parent() {
-        DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
+        platform::create_private_directory(folder)?;
     }
     let new = file.with_extension("new");
     match std::fs::remove_file(&new) {
         Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
         _ => {}
     }
-    let mut written = File::options()
+    let mut written = platform::private_options()
         .write(true)
         .create_new(true)
-        .mode(0o600)
         .open(&new)?;
     written.write_all(text)?;
     written.sync_all()?;

@@ -7,6 +7,7 @@ pub(crate) mod completion;
 mod examples;
 mod failure;
 mod global;
+pub mod help;
 mod login;
 mod moment;
 mod output;

@@ -4,18 +4,13 @@
 use super::failure::{Failure, Result};
 use super::global::Format;
 use super::table::{Details, Table};
-use nix::sys::termios::{LocalFlags, SetArg, Termios, tcgetattr, tcsetattr};
+use crate::platform;
 use onward_api_client::client::Client;
 use regex::Regex;
 use serde::Serialize;
-use std::fs::File;
 use std::io::{self, BufRead, IsTerminal, Write};
-use std::os::fd::AsFd;
-use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::sync::LazyLock;
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::io::Interest;
-use tokio::net::unix::pipe::Sender;
 
 /// The three standard streams and what is known about them.
 pub(crate) struct Streams {
@@ -205,7 +200,7 @@ impl Output {
     /// Warns if standard output is a file that others may read, as shell redirection creates it. Its mode is left
     /// unchanged, since a program of another user may need it.
     pub(crate) fn warn_of_readers(&mut self) {
-        if self.streams.piped && others_read_output().unwrap_or(false) {
+        if self.streams.piped && platform::others_read_output() {
             self.message(
                 "warning: writing a secret to a file that other users can read; run `chmod 600` on the \
                  file, and set `umask 077` next time",
@@ -225,15 +220,12 @@ impl Output {
 
     /// Ends when the reader of a pipe at standard output is gone; otherwise only the next write would find out.
     pub(crate) fn closed(&self) -> impl Future<Output = ()> + use<> {
-        let pipe = if self.streams.piped { pipe().ok() } else { None };
-        async {
-            let Some(pipe) = pipe else {
-                return std::future::pending().await;
-            };
-            // If the pipe cannot be watched, the next write finds out.
-            if pipe.ready(Interest::ERROR).await.is_err() {
+        let is_piped = self.streams.piped;
+        async move {
+            if !is_piped {
                 std::future::pending::<()>().await;
             }
+            platform::output_closed().await;
         }
     }
 
@@ -332,7 +324,7 @@ impl Output {
     }
 
     fn hidden_line(&mut self, what: &str) -> Result<String> {
-        let hidden = Hidden::begin();
+        let hidden = platform::TerminalMode::without_echo();
         if self.streams.interactive {
             let _ = write!(self.streams.error, "{what}: ");
             let _ = self.streams.error.flush();
@@ -394,26 +386,6 @@ fn nothing(what: &str) -> Failure {
     ))
 }
 
-/// Turns off echo on the terminal at standard input, until dropped.
-struct Hidden(Termios);
-
-impl Hidden {
-    /// `None` where standard input is no terminal.
-    fn begin() -> Option<Self> {
-        let before = tcgetattr(io::stdin()).ok()?;
-        let mut silent = before.clone();
-        silent.local_flags.remove(LocalFlags::ECHO);
-        tcsetattr(io::stdin(), SetArg::TCSANOW, &silent).ok()?;
-        Some(Hidden(before))
-    }
-}
-
-impl Drop for Hidden {
-    fn drop(&mut self) {
-        let _ = tcsetattr(io::stdin(), SetArg::TCSANOW, &self.0);
-    }
-}
-
 /// Text with its control characters escaped, save line ends, tabs and, where there is `color`, the escape sequences that
 /// set it (ECMA-48, 8.3.117).
 fn harmless(text: &str, color: bool) -> String {
@@ -441,20 +413,6 @@ fn harmless(text: &str, color: bool) -> String {
     }
     safe.push_str(rest);
     safe
-}
-
-fn others_read_output() -> io::Result<bool> {
-    let found = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    Ok(found.is_file() && found.mode() & 0o004 != 0)
-}
-
-/// Standard output as a pipe, to ask about it; its flags, which other processes may share, stay as they are.
-fn pipe() -> io::Result<Sender> {
-    let file = File::from(io::stdout().as_fd().try_clone_to_owned()?);
-    if !file.metadata()?.file_type().is_fifo() {
-        return Err(io::ErrorKind::InvalidInput.into());
-    }
-    Sender::from_file_unchecked(file)
 }
 
 fn pretty_json<T: Serialize>(value: &T) -> Result<String> {

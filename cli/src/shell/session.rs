@@ -4,12 +4,12 @@ use super::failure::{Failure, Result};
 use super::global::{Consistency, Global};
 use super::login::Environment;
 use super::output::Output;
+use crate::platform;
 use chrono::Utc;
 use onward_api_client::client::{self, Client, Error, Paging, Stream};
 use onward_api_client::wire::{Invalid, Page, Problem, Stamped, Time};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use std::os::unix::fs::MetadataExt;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -124,12 +124,10 @@ pub(crate) fn actor() -> String {
     let user = ["USER", "LOGNAME"]
         .iter()
         .find_map(|name| std::env::var(name).ok());
-    let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let user = user.filter(|user| !user.is_empty()).unwrap_or_else(|| {
-        let own = std::fs::metadata("/proc/self").map(|process| process.uid().to_string());
-        own.unwrap_or_else(|_| "unknown".to_owned())
-    });
-    let name = match host.trim() {
+    let user = user
+        .filter(|user| !user.is_empty())
+        .unwrap_or_else(platform::user_id);
+    let name = match platform::host_name().trim() {
         "" => format!("cli:{user}"),
         host => format!("cli:{user}@{host}"),
     };

@@ -9,7 +9,7 @@
 use crc32fast::Hasher;
 use std::fs::File;
 use std::io::{self, BufRead, Cursor, Read, Write};
-use std::os::unix::fs::FileExt;
+use std::io::{Seek, SeekFrom};
 
 pub const MAGIC: &[u8; 16] = b"onward-chunks-1\n";
 const GZIP_HEADER: [u8; 10] = [0x1f, 0x8b, 8, 0, 0, 0, 0, 0, 0, 0xff];
@@ -159,7 +159,8 @@ impl<E: Iterator<Item = io::Result<Entry>>, P: FnMut(u32) -> io::Result<File>> A
             _ => (self.open_pack)(chunk.pack)?,
         };
         let mut bytes = vec![0; chunk.stored_length as usize];
-        file.read_exact_at(&mut bytes, chunk.offset.into())?;
+        (&file).seek(SeekFrom::Start(chunk.offset.into()))?;
+        (&file).read_exact(&mut bytes)?;
         self.pack = Some((chunk.pack, file));
         if crc32fast::hash(&bytes) != chunk.stored_crc {
             return Err(corrupt("a pack"));

@@ -1,12 +1,11 @@
 //! File contents beside a backup, named by digest: unchanged content is stored once for all backups of a cluster.
 
 use super::{Backup, unwritable};
+use crate::platform;
 use crate::shell::{Failure, Result, Session, size};
 use onward_api_client::backup::{Header, files_folder};
 use onward_api_client::client::Error;
-use std::fs::{DirBuilder, File, Permissions};
 use std::io::Write;
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, PermissionsExt};
 
 /// Stores the content that is not there yet. Returns the digests that `--allow-missing-files` skipped.
 pub(super) async fn store(
@@ -20,9 +19,9 @@ pub(super) async fn store(
         return Ok(missing);
     }
     let folder = arguments.file.with_file_name(files_folder(header.cluster_id));
-    let made = DirBuilder::new().recursive(true).mode(0o700).create(&folder);
+    let made = platform::create_private_directory(&folder);
     // Earlier releases let others read it.
-    made.and_then(|()| std::fs::set_permissions(&folder, Permissions::from_mode(0o700)))
+    made.and_then(|()| platform::set_mode(&folder, 0o700))
         .map_err(|error| unwritable(&folder, &error))?;
     for (place, (digest, bytes)) in files.iter().enumerate() {
         let path = folder.join(digest);
@@ -50,8 +49,8 @@ pub(super) async fn store(
             Err(error) => return Err(error.into()),
         };
         let part = path.with_added_extension("part");
-        let mut options = File::options();
-        let options = options.create(true).truncate(true).write(true).mode(0o600);
+        let mut options = platform::private_options();
+        let options = options.create(true).truncate(true).write(true);
         let mut file = options.open(&part).map_err(|error| unwritable(&part, &error))?;
         while let Some(piece) = download.next().await? {
             file.write_all(&piece)
@@ -63,7 +62,7 @@ pub(super) async fn store(
     if session.output.animated() {
         session.output.redraw("");
     }
-    let synced = File::open(&folder).and_then(|folder| folder.sync_all());
+    let synced = platform::sync_directory(&folder);
     synced.map_err(|error| unwritable(&folder, &error))?;
     Ok(missing)
 }

@@ -8,7 +8,6 @@ use onward_zodb::filestorage::{self, Data, ReadError, Reader, Record, Sound, Wri
 use onward_zodb::records::{BLOB, class_name};
 use std::fs::{File, TryLockError};
 use std::io::{self, BufWriter, Read};
-use std::os::unix::fs::MetadataExt;
 use tempfile::NamedTempFile;
 
 /// An increment ends with the transaction that reaches one of these. They bound what an interrupted run can leave incomplete.
@@ -81,9 +80,9 @@ impl<'a> Source<'a> {
 
     /// Whether a pack has put another file in its place.
     pub(super) fn is_replaced(&self) -> bool {
-        let identity = |it: std::fs::Metadata| (it.dev(), it.ino());
-        let current = std::fs::metadata(&self.options.file).map(identity);
-        current.is_ok_and(|current| self.file.metadata().map(identity).is_ok_and(|own| own != current))
+        let own = self.file.try_clone().and_then(same_file::Handle::from_file);
+        same_file::Handle::from_path(&self.options.file)
+            .is_ok_and(|current| own.is_ok_and(|own| own != current))
     }
 
     /// The file of a record's blob. It is looked for regardless of the class, which an undo or an encrypted record does not show.

@@ -1,16 +1,14 @@
 //! `onward kv lock`: runs a command while holding a lock.
 
-use super::job::Job;
 use super::lease::{keep_renewing, ttl_seconds};
+use crate::platform::{Job, Signals};
 use crate::shell::{Failure, Result, Session, printable};
 use clap::Args;
-use nix::sys::signal::Signal;
 use onward_api_client::client::{Client, Error};
 use onward_api_client::wire::kv_leases::{self as wire, LockRequest};
 use std::pin::pin;
 use std::time::Duration;
 use tokio::process::Command;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a waiter relies on its watch before it reads the lock again.
@@ -34,33 +32,8 @@ pub struct Lock {
     command: Vec<String>,
 }
 
-/// The signals that end the wait, and that are passed on to the command.
-struct Signals([(Signal, tokio::signal::unix::Signal); 3]);
-
-impl Signals {
-    fn listen() -> Result<Self> {
-        let listen = |which| Ok::<_, Failure>((which, signal(SignalKind::from_raw(which as i32))?));
-        Ok(Signals([
-            listen(Signal::SIGINT)?,
-            listen(Signal::SIGTERM)?,
-            listen(Signal::SIGHUP)?,
-        ]))
-    }
-
-    async fn next(&mut self) -> Signal {
-        std::future::poll_fn(|context| {
-            let received = self
-                .0
-                .iter_mut()
-                .find_map(|(which, signal)| signal.poll_recv(context).is_ready().then_some(*which));
-            received.map_or(std::task::Poll::Pending, std::task::Poll::Ready)
-        })
-        .await
-    }
-}
-
 pub(super) async fn run(session: &mut Session<'_>, lock: Lock) -> Result {
-    let mut signals = Signals::listen()?;
+    let mut signals = Signals::listen().map_err(|error| Failure::usage(error.to_string()))?;
     let client = session.client.clone();
     let sent = Instant::now();
     let lease = client.kv_lease_grant(lock.ttl).await?.value;
@@ -103,7 +76,7 @@ async fn hold(
             holder.map_err(|_| Failure::Refused(format!("timed out after {limit:?} waiting for lock `{name}`")))??
         }
         failure = &mut lost => return Err(failure),
-        signal = signals.next() => return Err(Failure::Exited(128 + signal as u8)),
+        signal = signals.next() => return Err(Failure::Exited(128 + signal)),
     };
     let mut lost = pin!(async { lost.await.and(&format!("; lost lock `{name}`")) });
     let Some((program, arguments)) = lock.command.split_first() else {

@@ -2,7 +2,6 @@
 
 mod etcd;
 mod import;
-mod job;
 mod lease;
 mod lock;
 mod retention;

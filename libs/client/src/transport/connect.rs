@@ -5,12 +5,9 @@ use super::clock;
 use super::error::Error;
 use super::send::innermost;
 use super::tls::use_ring;
-use percent_encoding::percent_decode_str;
 use reqwest::{Certificate, Url};
-use std::ffi::OsStr;
 use std::io;
 use std::net::IpAddr;
-use std::os::unix::ffi::OsStrExt;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -40,6 +37,7 @@ pub(super) enum ConnectionOptions {
     Plain,
     /// At least one server speaks TLS.
     Encrypted,
+    #[cfg_attr(not(unix), expect(dead_code))]
     Socket(PathBuf),
 }
 
@@ -56,9 +54,11 @@ impl ConnectionOptions {
                         "Unix socket `{server}` cannot be combined with other servers"
                     )));
                 }
+                #[cfg(unix)]
                 "unix" if server.path().starts_with('/') && server.host_str().is_none_or(str::is_empty) => {
-                    let path: Vec<u8> = percent_decode_str(server.path()).collect();
-                    way = ConnectionOptions::Socket(OsStr::from_bytes(&path).into());
+                    use std::os::unix::ffi::OsStringExt;
+                    let path = percent_encoding::percent_decode_str(server.path()).collect();
+                    way = ConnectionOptions::Socket(std::ffi::OsString::from_vec(path).into());
                 }
                 _ => {
                     return Err(Error::Usage(format!(
@@ -93,6 +93,7 @@ impl ConnectionOptions {
             // Without this it would read the certificates of the system, and fail where there are none.
             (ConnectionOptions::Plain | ConnectionOptions::Socket(_), _) => client.tls_certs_only([]),
         };
+        #[cfg(unix)]
         if let ConnectionOptions::Socket(path) = self {
             client = client.unix_socket(path.as_path());
         }

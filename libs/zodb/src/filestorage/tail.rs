@@ -2,8 +2,9 @@
 
 use super::header::{RECORD, RecordHeader, TRANSACTION, TransactionHeader};
 use super::{ReadError, Reader, Sound};
+use std::fs::File;
 use std::io::{self, ErrorKind, Read};
-use std::os::unix::fs::FileExt;
+use std::io::{Seek, SeekFrom};
 
 /// Before the first transaction.
 const START: Sound = Sound { tid: 0, end: 4 };
@@ -11,24 +12,25 @@ const START: Sound = Sound { tid: 0, end: 4 };
 const TRAILER: u64 = 8;
 
 /// A file from a position on.
-pub struct Rest<'a, F> {
-    file: &'a F,
+pub struct Rest<'a> {
+    file: &'a File,
     position: u64,
 }
 
-impl<F: FileExt> Read for Rest<'_, F> {
+impl Read for Rest<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.file.read_at(buffer, self.position)?;
+        self.file.seek(SeekFrom::Start(self.position))?;
+        let count = self.file.read(buffer)?;
         self.position += count as u64;
         Ok(count)
     }
 }
 
 /// `None` if the file ends earlier.
-fn bytes_at<const N: usize>(file: &impl FileExt, position: u64) -> Result<Option<[u8; N]>, ReadError> {
+fn bytes_at<const N: usize>(file: &File, position: u64) -> Result<Option<[u8; N]>, ReadError> {
     let mut bytes = [0; N];
     // A corrupt length can exceed the largest offset, which the system rejects as invalid.
-    match file.read_exact_at(&mut bytes, position) {
+    match (Rest { file, position }).read_exact(&mut bytes) {
         Ok(()) => Ok(Some(bytes)),
         Err(error) if matches!(error.kind(), ErrorKind::UnexpectedEof | ErrorKind::InvalidInput) => Ok(None),
         Err(source) => Err(ReadError::Io { position, source }),
@@ -36,7 +38,7 @@ fn bytes_at<const N: usize>(file: &impl FileExt, position: u64) -> Result<Option
 }
 
 /// The committed transaction that starts at a position, if its header and its trailer agree.
-fn starting_at(file: &impl FileExt, position: u64) -> Result<Option<Sound>, ReadError> {
+fn starting_at(file: &File, position: u64) -> Result<Option<Sound>, ReadError> {
     let header = bytes_at::<TRANSACTION>(file, position)?.map(|bytes| TransactionHeader::parse(&bytes));
     let Some(header) = header.filter(|it| b" pu".contains(&it.status) && it.length >= TRANSACTION as u64)
     else {
@@ -51,7 +53,7 @@ fn starting_at(file: &impl FileExt, position: u64) -> Result<Option<Sound>, Read
 }
 
 /// The committed transaction that ends at a position, with its start.
-fn ending_at(file: &impl FileExt, end: u64) -> Result<Option<(u64, Sound)>, ReadError> {
+fn ending_at(file: &File, end: u64) -> Result<Option<(u64, Sound)>, ReadError> {
     let trailer = end.saturating_sub(TRAILER);
     let length = bytes_at(file, trailer)?.map(u64::from_be_bytes);
     let Some(start) = length.and_then(|length| trailer.checked_sub(length)) else {
@@ -65,7 +67,7 @@ fn ending_at(file: &impl FileExt, end: u64) -> Result<Option<(u64, Sound)>, Read
 /// The last committed transaction whose tid is at most `tid`, in a file of `size` bytes.
 ///
 /// Searches backward from the end. Only a file that ends in an unfinished transaction is searched from its beginning.
-pub fn locate(file: &impl FileExt, size: u64, tid: u64) -> Result<Sound, ReadError> {
+pub fn locate(file: &File, size: u64, tid: u64) -> Result<Sound, ReadError> {
     Reader::new(Rest { file, position: 0 })?;
     let mut end = size;
     while tid > 0
@@ -84,7 +86,7 @@ pub fn locate(file: &impl FileExt, size: u64, tid: u64) -> Result<Sound, ReadErr
 }
 
 /// A point between two transactions that is at least `bytes` before the start of `sound`, or else the beginning of the file.
-pub fn rewind(file: &impl FileExt, sound: Sound, bytes: u64) -> Result<Sound, ReadError> {
+pub fn rewind(file: &File, sound: Sound, bytes: u64) -> Result<Sound, ReadError> {
     let Some((start, _)) = ending_at(file, sound.end)? else {
         return Ok(START);
     };
@@ -99,7 +101,7 @@ pub fn rewind(file: &impl FileExt, sound: Sound, bytes: u64) -> Result<Sound, Re
 }
 
 /// Reads the transactions after `sound`. A transaction that is still being committed ends them with [`ReadError::CutOff`].
-pub fn resume<F: FileExt>(file: &F, sound: Sound) -> Reader<Rest<'_, F>> {
+pub fn resume(file: &File, sound: Sound) -> Reader<Rest<'_>> {
     Reader::after(
         Rest {
             file,
