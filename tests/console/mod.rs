@@ -3,6 +3,7 @@
 mod alarms;
 mod apps;
 mod browser;
+mod class;
 mod deploys;
 mod large;
 mod members;

@@ -42,16 +42,16 @@ const [directory, keys, token, issuer, audience] = process.argv.slice(1);
 const { createLocalJWKSet, jwtVerify } = await import(`${directory}/../jose/dist/webapi/index.js`);
 console.log((await jwtVerify(token, createLocalJWKSet(JSON.parse(keys)), { issuer, audience })).payload.sub);
 "#;
-const BUTTON: &str = "Sign in with single sign-on";
+pub(super) const BUTTON: &str = "Sign in with single sign-on";
 
-struct Site {
-    cluster: Secure,
+pub(super) struct Site {
+    pub(super) cluster: Secure,
     address: SocketAddr,
     provider: Option<Process>,
 }
 
 impl Site {
-    fn start(servers: usize) -> Site {
+    pub(super) fn start(servers: usize) -> Site {
         let [address] = free_ports();
         let cluster = Secure::start(servers);
         cluster.ok(&["secret", "put", "sso"], CLIENT_SECRET);
@@ -100,15 +100,15 @@ impl Site {
         });
     }
 
-    fn url(&self, server: usize) -> &str {
+    pub(super) fn url(&self, server: usize) -> &str {
         self.cluster.text(&format!("/nodes/{server}/http"))
     }
 
-    fn set_groups(&self, groups: &[&str]) {
+    pub(super) fn set_groups(&self, groups: &[&str]) {
         std::fs::write(self.cluster.dir.path().join("groups"), json!(groups).to_string()).expect("writable");
     }
 
-    fn with_token(&self, token: &str, arguments: &[&str]) -> Output {
+    pub(super) fn with_token(&self, token: &str, arguments: &[&str]) -> Output {
         run(self.cluster.cli(arguments).env("ONWARD_TOKEN", token), "")
     }
 
@@ -128,10 +128,15 @@ impl Site {
 /// Signs in and consents on the provider's pages, if it shows them, until the console shows `text`.
 #[track_caller]
 fn pass_provider(browser: &Browser, text: &str) {
+    pass_provider_as(browser, "ann", text);
+}
+
+#[track_caller]
+pub(super) fn pass_provider_as(browser: &Browser, person: &str, text: &str) {
     let script = format!(
         "const form = document.querySelector('form[action*=interaction]');
         if (form && !window.isSubmitted) {{
-            if (form.login) [form.login.value, form.password.value] = ['ann', 'any'];
+            if (form.login) [form.login.value, form.password.value] = ['{person}', 'any'];
             window.isSubmitted = true;
             form.submit();
         }}
@@ -141,7 +146,7 @@ fn pass_provider(browser: &Browser, text: &str) {
     browser.until_redirected(text, &script);
 }
 
-fn session_of(browser: &Browser) -> String {
+pub(super) fn session_of(browser: &Browser) -> String {
     let secret = browser.run("return sessionStorage.getItem('onward.session')", &[]);
     secret.as_str().expect("a session").to_owned()
 }

@@ -26,6 +26,8 @@ pub struct Store {
     pub ledger: RefCell<Ledger>,
     /// Why the last write failed.
     pub error: RefCell<Option<String>>,
+    /// How many writes have failed.
+    pub failures: Cell<u64>,
 }
 
 enum Kind {
@@ -45,6 +47,7 @@ impl Store {
             kind,
             ledger: RefCell::default(),
             error: RefCell::default(),
+            failures: Cell::new(0),
         }
     }
 
@@ -90,6 +93,8 @@ impl Store {
             };
             if error.is_none() {
                 self.ledger.borrow_mut().acknowledge(&write);
+            } else {
+                self.failures.update(|count| count + 1);
             }
             if self.error.replace(error.clone()).is_some() != error.is_some() {
                 let result = error.unwrap_or("acknowledged".to_owned());

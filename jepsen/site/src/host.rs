@@ -186,6 +186,13 @@ impl<'a> Host<'a> {
         }
     }
 
+    /// Leaves the disk this many free inodes.
+    pub fn set_free_inodes(&self, free: u64) -> anyhow::Result<()> {
+        let usage = statvfs(&self.disk)?;
+        let total = usage.files() - usage.files_free() + free;
+        mount(&self.disk, &format!("remount,nr_inodes={total}"))
+    }
+
     /// A wrong clock applies from the next start of Onward, and a correct one immediately.
     pub fn set_clock(&self, ahead_ms: i64) -> anyhow::Result<()> {
         self.has_wrong_clock.set(ahead_ms != 0);

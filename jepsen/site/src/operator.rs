@@ -218,7 +218,7 @@ impl<'a> Site<'a> {
         Ok(found)
     }
 
-    async fn host_of(&self, app: &str) -> Option<&Host<'a>> {
+    pub async fn host_of(&self, app: &str) -> Option<&Host<'a>> {
         let found = self.try_query(self.any_server(), &format!("apps/{app}")).await?;
         let path = text(&found["data"]["path"]);
         self.nodes()

@@ -28,6 +28,7 @@ macro_rules! operations {
 
 mod back_up;
 mod back_up_cluster;
+mod careless_team;
 mod drain;
 mod drill;
 mod end_drill;
@@ -54,6 +55,7 @@ mod verify;
 operations![
     back_up,
     back_up_cluster,
+    careless_team,
     drain,
     drill,
     end_drill,
