@@ -390,6 +390,11 @@ fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
     });
     whole(&cluster);
     assert!(told(&cluster, &format!("app data list {}", survivor.name)).contains("current"));
+    let warning = cluster.refusal(&["app", "restore", &service, "--undo"]);
+    assert!(
+        warning.contains(&format!("retired member {}", survivor.name)),
+        "{warning}"
+    );
 }
 
 #[test]

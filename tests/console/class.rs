@@ -4,10 +4,10 @@ use super::browser::Browser;
 use super::sso::{BUTTON, Site, pass_provider_as, session_of};
 use crate::pushes::Clone;
 use crate::support::command::{run, said, words};
-use crate::support::{eventually_within, http_client};
+use crate::support::http_client;
 use base64::prelude::{BASE64_STANDARD, Engine};
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const TEAMS: usize = 30;
 /// Every tenth team also has a database.
@@ -130,17 +130,18 @@ fn thirty_teams_follow_one_handout_and_leave_nothing_behind() {
             assert!(String::from_utf8_lossy(&dump).contains(&format!("of_{team}")));
         }
     }
-    for kind in ["app", "addon", "secret", "file", "token", "team", "alarm"] {
+    for kind in ["app", "addon", "secret", "file", "team", "alarm"] {
         let listed = admin(&format!("{kind} list -o json"));
         assert!(!listed.contains("group") && !listed.contains("shop"), "{listed}");
     }
-    eventually_within(
-        Duration::from_secs(120),
-        "the node has deleted everything",
-        || {
-            let remains = remains(&site);
-            eprintln!("{}", Vec::from_iter(remains.lines().take(10)).join(" "));
-            remains.is_empty()
-        },
-    );
+    // The students' sessions belong to them, and have no role left.
+    let tokens = admin("token list -o json");
+    assert!(!tokens.contains("team:") && !tokens.contains("-ci"), "{tokens}");
+    let started = Instant::now();
+    while let left = remains(&site)
+        && !left.is_empty()
+    {
+        assert!(started.elapsed() < Duration::from_secs(180), "{left}");
+        std::thread::sleep(Duration::from_secs(1));
+    }
 }

@@ -133,7 +133,9 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
     session.output.message(&text);
     if let Some(directory) = &arguments.export {
         team_export::check_empty(directory)?;
-        if !arguments.without_secrets {
+        if arguments.without_secrets {
+            session.output.message("the export does not contain the secrets");
+        } else {
             team_export::check_secrets(session, name).await?;
         }
         session.output.message(team_export::OMITTED);

@@ -306,13 +306,25 @@ async fn start(session: &mut Session<'_>, arguments: Start) -> Result {
     if without_data {
         // Scripts for earlier releases pass no `--yes`.
         let is_confirmed = yes || !session.output.is_interactive();
-        let what = format!("start app {app} with an empty data directory, instead of restoring its data");
+        let (what, effect) = if super::addons::has_member(session, &app).await {
+            (
+                format!("clone member {app} from the primary again, and then delete its present data"),
+                format!(
+                    "member {app} is being cloned; its former directory is deleted once it has every commit"
+                ),
+            )
+        } else {
+            (
+                format!("start app {app} with an empty data directory, instead of restoring its data"),
+                format!(
+                    "warning: app {app} starts with no data; any backups (`onward app backups {app}`) and copies (`onward app data \
+                     list {app}`) are kept"
+                ),
+            )
+        };
         session.output.confirm(&what, is_confirmed)?;
         session.client.app_data_give_up(&app).await?;
-        session.output.message(&format!(
-            "warning: app {app} starts with no data; any backups (`onward app backups {app}`) and copies (`onward app data \
-             list {app}`) are kept"
-        ));
+        session.output.message(&effect);
     }
     let done = session.client.app_start(&app, None).await?;
     session.output.done(&done, |done| {

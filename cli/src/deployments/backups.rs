@@ -282,6 +282,7 @@ pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Re
     if let Some(path) = path {
         return single_file::restore(session, &app, options.backup, &path, options.yes).await;
     }
+    super::addons::warn_of_members(session, &app).await;
     match (file, from) {
         (Some(file), _) => restore_file(session, &app, &file, options).await,
         (None, Some(from)) if from != app => restore_other(session, &app, from, options).await,

@@ -37,6 +37,43 @@ pub(super) fn is_replicated(addon: &Addon) -> bool {
     addon.members.iter().any(|member| member.role != "retired")
 }
 
+/// The add-on of which an app is a member. This is only for messages, so errors are ignored.
+async fn addon_of(session: &Session<'_>, app: &str) -> Option<Addon> {
+    let stored = session.client.app_get(app).await.ok()?.value.name;
+    let addons = session.client.addon_list(None).await.ok()?.value.addons;
+    addons.into_iter().find(|addon| {
+        addon.service_app.as_ref() == Some(&stored)
+            || addon.members.iter().any(|member| member.name == stored)
+    })
+}
+
+pub(crate) async fn has_member(session: &Session<'_>, app: &str) -> bool {
+    addon_of(session, app)
+        .await
+        .is_some_and(|addon| is_replicated(&addon))
+}
+
+/// Says what a restore or an undo of a service app may lack.
+pub(crate) async fn warn_of_members(session: &mut Session<'_>, app: &str) {
+    let Some(addon) = addon_of(session, app).await else {
+        return;
+    };
+    // A member that has only just failed still looks healthy.
+    if is_replicated(&addon) {
+        session.output.message(
+            "warning: the members may have commits that the backups and the archive lack; to recover from a failed machine, start \
+             it, rebuild its member or use `onward addon promote` instead of restoring",
+        );
+    }
+    for member in addon.members.iter().filter(|member| member.role == "retired") {
+        let name = printable(&member.name);
+        session.output.message(&format!(
+            "warning: the retired member {name} may have commits that neither a restore nor --undo brings back; see `onward app data \
+             list {name}`"
+        ));
+    }
+}
+
 pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
     target.get(&session.client).await?;
     let mut listed = session.client.addon_list_with_usage(&target.app).await?;

@@ -8,6 +8,7 @@ mod restore;
 mod upgrade;
 
 pub(crate) use dumps::save_dump;
+pub(super) use members::{has_member, warn_of_members};
 
 use super::declare::has_code;
 use super::logs::{self, LogOptions};

@@ -52,12 +52,8 @@ pub(super) async fn restore(
     session
         .output
         .message(&format!("{target} runs as app {}", printable(&source)));
-    // A member that has only just failed still looks healthy.
-    if into.is_none() && super::members::is_replicated(&target.get(&session.client).await?) {
-        session.output.message(
-            "warning: the members may have commits that the backups and the archive lack; to recover from a failed machine, start \
-             it or rebuild its member instead of restoring",
-        );
+    if into.is_none() {
+        super::warn_of_members(session, &source).await;
     }
     let Some(Point(to)) = to else {
         if options.is_default() {
