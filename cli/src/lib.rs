@@ -19,7 +19,6 @@ mod machines;
 mod manifest;
 mod networks;
 mod objects;
-mod platform;
 mod services;
 mod shell;
 mod site;

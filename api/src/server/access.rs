@@ -2,12 +2,12 @@
 
 use crate::server::app::{App, Dependencies};
 use crate::server::members::MEMBER;
+use crate::server::names::stored_name;
 use crate::server::problem::{
     CERTIFICATE_FOREIGN, NOT_SIGNED_IN, PATH_INVALID, Problem, SESSION_ENDED, TOKEN_UNKNOWN,
 };
 use crate::server::request::{NamePrefix, Peer};
 use crate::server::sessions::{Claim, is_session};
-use crate::teams::names::stored_name;
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;

@@ -13,6 +13,7 @@ pub(crate) mod hosts;
 mod lookup;
 pub(crate) mod members;
 pub(crate) mod metrics;
+pub(crate) mod names;
 pub(crate) mod params;
 pub mod problem;
 pub(crate) mod receiving;

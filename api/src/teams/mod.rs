@@ -1,7 +1,6 @@
 //! Teams, their quotas and what they own.
 
 mod convert;
-pub(crate) mod names;
 mod routes;
 mod terms;
 

@@ -2,7 +2,7 @@
 
 use crate::deployments::{addons, backups};
 use crate::files::get;
-use crate::platform;
+use crate::shell::platform;
 use crate::shell::{Failure, Result, Session, private_temporary_for, yaml};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use onward_api_client::client::Error;

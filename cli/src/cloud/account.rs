@@ -85,7 +85,8 @@ impl Account {
                 |error| Failure::usage(format!("invalid AWS credentials in the environment: {error}")),
             );
         }
-        let default = || Some(PathBuf::from(variable(crate::platform::HOME)?).join(".aws/credentials"));
+        let default =
+            || Some(PathBuf::from(variable(crate::shell::platform::HOME)?).join(".aws/credentials"));
         let file = variable("AWS_SHARED_CREDENTIALS_FILE")
             .map(PathBuf::from)
             .or_else(default);

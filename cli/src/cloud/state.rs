@@ -1,6 +1,6 @@
 //! The directory in which this computer stores the keys and the progress of a site.
 
-use crate::platform;
+use crate::shell::platform;
 use crate::shell::{Environment, Failure, Result, write_private};
 use serde::{Deserialize, Serialize};
 use std::fs::File;

@@ -6,7 +6,7 @@
 mod files;
 
 use crate::deployments::backup_files;
-use crate::platform;
+use crate::shell::platform;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api_client::backup::Summary;

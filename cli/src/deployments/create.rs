@@ -15,7 +15,7 @@ pub(super) async fn find(session: &Session<'_>, app: &str) -> Result<Option<App>
 /// Creates an app as its first push would. The app deploys the Git branch of the current directory, or `main`.
 pub(super) async fn create(session: &mut Session<'_>, app: &str, directory: Option<String>) -> Result<Spec> {
     let mut previews = Previews::default();
-    previews.inherit = Some(false);
+    previews.inherit.replace(false);
     let mut spec = Spec::default();
     spec.source.repository = format!("onward:{app}");
     spec.source.reference =

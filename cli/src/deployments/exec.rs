@@ -1,6 +1,6 @@
 //! `onward exec` and `onward run`: commands in apps, attached to the local terminal.
 
-use crate::platform;
+use crate::shell::platform;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
 use onward_api_client::client::{CommandInput, CommandOutput, WhichInstance};

@@ -143,7 +143,7 @@ fn add(builder: &mut tar::Builder<impl Write>, entry: &DirEntry, path: &Path) ->
         header.set_size(0);
         return builder.append_link(&mut header, path, entry.path().read_link()?);
     }
-    let mode = crate::platform::mode(&about);
+    let mode = crate::shell::platform::mode(&about);
     if about.is_dir() {
         header.set_entry_type(EntryType::Directory);
         // Builds write there, and the node removes it in the end.
@@ -186,7 +186,7 @@ mod tests {
         write("src/Grüße an alle.txt", "hello");
         std::os::unix::fs::symlink("src", folder.join("link")).expect("a link");
         fs::create_dir(folder.join("empty")).expect("a folder");
-        crate::platform::set_mode(&folder.join("public.key"), 0o600).expect("a mode");
+        crate::shell::platform::set_mode(&folder.join("public.key"), 0o600).expect("a mode");
         write("made/inner.key", "x");
         let packed = |folder: &Path| {
             let archive = scratch.path().join("archive");

@@ -126,7 +126,7 @@ fn temporary_with_mode(path: &Path, mode: u32) -> io::Result<tempfile::NamedTemp
         Some(folder) if !folder.as_os_str().is_empty() => folder,
         _ => Path::new("."),
     };
-    crate::platform::temporary_builder(mode)
+    crate::shell::platform::temporary_builder(mode)
         .prefix(".onward-")
         .tempfile_in(folder)
 }

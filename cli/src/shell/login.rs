@@ -3,7 +3,7 @@
 
 use super::failure::{Failure, Result};
 use super::global::Global;
-use crate::platform;
+use crate::shell::platform;
 use onward_api_client::client::{Client, Trust, Url};
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;

@@ -12,6 +12,7 @@ mod login;
 mod moment;
 mod output;
 mod pairs;
+pub(crate) mod platform;
 pub(crate) mod progress;
 mod session;
 mod table;

@@ -4,7 +4,7 @@
 use super::failure::{Failure, Result};
 use super::global::Format;
 use super::table::{Details, Table};
-use crate::platform;
+use crate::shell::platform;
 use onward_api_client::client::Client;
 use regex::Regex;
 use serde::Serialize;

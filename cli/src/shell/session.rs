@@ -4,7 +4,7 @@ use super::failure::{Failure, Result};
 use super::global::{Consistency, Global};
 use super::login::Environment;
 use super::output::Output;
-use crate::platform;
+use crate::shell::platform;
 use chrono::Utc;
 use onward_api_client::client::{self, Client, Error, Paging, Stream};
 use onward_api_client::wire::{Invalid, Page, Problem, Stamped, Time};

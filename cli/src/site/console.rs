@@ -53,7 +53,7 @@ pub(crate) async fn run(session: &mut Session<'_>, Console { no_open }: Console)
 
 pub(crate) fn open(place: &OsStr) -> io::Result<()> {
     let browser = std::env::var_os("BROWSER").filter(|browser| !browser.is_empty());
-    let mut command = Command::new(browser.unwrap_or_else(|| crate::platform::OPENER.into()));
+    let mut command = Command::new(browser.unwrap_or_else(|| crate::shell::platform::OPENER.into()));
     command.arg(place).env_remove("ONWARD_TOKEN");
     command
         .stdin(Stdio::null())

@@ -1,7 +1,7 @@
 //! File contents beside a backup, named by digest: unchanged content is stored once for all backups of a cluster.
 
 use super::{Backup, unwritable};
-use crate::platform;
+use crate::shell::platform;
 use crate::shell::{Failure, Result, Session, size};
 use onward_api_client::backup::{Header, files_folder};
 use onward_api_client::client::Error;

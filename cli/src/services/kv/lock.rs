@@ -1,7 +1,7 @@
 //! `onward kv lock`: runs a command while holding a lock.
 
 use super::lease::{keep_renewing, ttl_seconds};
-use crate::platform::{Job, Signals};
+use crate::shell::platform::{Job, Signals};
 use crate::shell::{Failure, Result, Session, printable};
 use clap::Args;
 use onward_api_client::client::{Client, Error};
