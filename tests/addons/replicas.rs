@@ -339,6 +339,9 @@ fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
     writer.finish("primary killed");
     let (during, rows) = (now(&cluster), count(&cluster));
     insert();
+    eventually("the standby has reported", || {
+        !with_role(&cluster, "synchronous").is_empty()
+    });
     let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "1", "--yes"]);
     assert!(refusal.contains("lacks the latest commits"), "{refusal}");
     eventually_within(PATIENCE, "an alarm names the member", || {

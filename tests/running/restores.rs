@@ -17,6 +17,8 @@ const DIRECTORY_STEPS: [&str; 5] = ["unpacking", "switching", "checking", "loadi
 struct Subject<'a> {
     cluster: &'a Cluster,
     app: String,
+    /// A physical backup has no step that loads it, so the second backup restores too.
+    is_physical: bool,
     steps: &'static [&'static str],
     write: fn(&Cluster, &str),
     read: fn(&Cluster) -> String,
@@ -33,6 +35,7 @@ impl<'a> Subject<'a> {
         Subject {
             cluster,
             app: "web".to_owned(),
+            is_physical: false,
             steps: &DIRECTORY_STEPS,
             write: |cluster, word| drop(ask(cluster, &format!("web/keep/{word}"))),
             read: |cluster| ask(cluster, "web/kept"),
@@ -70,6 +73,7 @@ impl<'a> Subject<'a> {
         Subject {
             cluster,
             app,
+            is_physical: server.is_none(),
             steps: if server.is_some() {
                 &["saving", "loading"]
             } else {
@@ -145,8 +149,12 @@ impl<'a> Subject<'a> {
                 fault(self);
                 eventually("the restore ends", || self.is_idle());
                 let failure = self.backups().expect("a response")["failure"].clone();
-                assert!(failure.is_string() || backup == good, "{step}");
-                let expected = match failure.as_str() {
+                assert!(
+                    failure.is_string() || backup == good || self.is_physical,
+                    "{step}"
+                );
+                // The fault can also strike the backup that follows a restore.
+                let expected = match failure.as_str().filter(|it| !it.starts_with("backup failed")) {
                     None => &["monday"][..],
                     // Onward cannot know whether an external server has committed, and says so.
                     Some(failure) if failure.contains("was interrupted") && backup == good => {
