@@ -339,9 +339,6 @@ fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
     writer.finish("primary killed");
     let (during, rows) = (now(&cluster), count(&cluster));
     insert();
-    eventually("the standby has reported", || {
-        !with_role(&cluster, "synchronous").is_empty()
-    });
     let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "1", "--yes"]);
     assert!(refusal.contains("lacks the latest commits"), "{refusal}");
     eventually_within(PATIENCE, "an alarm names the member", || {
@@ -381,6 +378,10 @@ fn lose_two_members(cluster: &Cluster) -> Member {
 fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
     let cluster = start(1, 5, &[]);
     let survivor = lose_two_members(&cluster);
+    // Otherwise it would be elected.
+    let mut paused = machine(&cluster, &survivor);
+    paused.retain(|pid| *pid != node_pid(&cluster, survivor.node));
+    send(&paused, Signal::SIGSTOP);
     let service = service_app(&cluster, "shop");
     eventually_within(PATIENCE, "the service app waits for its node", || {
         !json(&cluster, &format!("app get {service}"))["data"]["waiting_since"].is_null()
@@ -393,11 +394,15 @@ fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
     });
     whole(&cluster);
     assert!(told(&cluster, &format!("app data list {}", survivor.name)).contains("current"));
-    let warning = cluster.refusal(&["app", "restore", &service, "--undo"]);
+    let refusal = cluster.refusal(&["app", "restore", &service, "--undo", "--yes"]);
     assert!(
-        warning.contains(&format!("retired member {}", survivor.name)),
-        "{warning}"
+        refusal.contains("may lack commits that the retired member"),
+        "{refusal}"
     );
+    eventually("an alarm names the survivor", || {
+        let listed = cluster.cli(&["alarm", "list"]).stdout;
+        String::from_utf8_lossy(&listed).contains(&format!("retired member `{}`", survivor.name))
+    });
 }
 
 #[test]

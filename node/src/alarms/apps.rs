@@ -151,6 +151,14 @@ alarms! {
         }
     }
 
+    /// A former member of a database may have commits that the database lacks.
+    RetiredMember { member: Name, app: Name }
+    ("retired_member", "apps", Warning, "addon-replication.md#recover-a-retired-member") {
+        about(App, app, format!("the retired member `{member}` may have commits that the database of app `{app}` lacks"))
+            .key(member)
+            .command("; save what you need, and then delete its data: see ", format!("app data list {member}"))
+    }
+
     /// An app's data directory is missing, empty or superseded.
     DirectoryUnusable { app: Name, node: NodeId, problem: Problem }
     ("data_directory", "apps", Critical, "app-data.md#data-directory-alarms") {

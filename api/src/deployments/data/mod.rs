@@ -67,6 +67,8 @@ codes!(data::Refusal {
     MemberOnNode => 409 "app_data_member_on_node",
     /// Only a standby that has fallen behind a running primary can be rebuilt.
     NotRebuildable => 409 "app_data_not_rebuildable",
+    /// An undo would not bring back the commits that only a retired member of the database has.
+    UndoIncomplete => 409 "app_data_undo_incomplete",
 });
 
 impl ConvertFrom<data::Data> for Data {

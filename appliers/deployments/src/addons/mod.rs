@@ -79,6 +79,11 @@ impl Applier for Addons {
             }
             Ok(())
         });
+        pass.set_alarms(if leads {
+            self.snapshot.alarms().collect()
+        } else {
+            Vec::new()
+        });
         let planned = plan::plan(&self.snapshot, pass.status.node, leads, pass.now());
         self.tasks.retain(|task| planned.contains(task));
         for task in planned {

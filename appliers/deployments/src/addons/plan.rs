@@ -1,6 +1,7 @@
 //! A pure function from the state of add-ons to the next task for each.
 
 use super::members::wants_group;
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::replication::{self, Group, Retired};
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
 use onward_statemachine::deployments::agents;
@@ -77,6 +78,22 @@ struct ServiceApp {
 }
 
 impl Snapshot {
+    pub(super) fn alarms(&self) -> impl Iterator<Item = AppAlarm> {
+        self.entries
+            .values()
+            .filter(|entry| !entry.row.is_removing())
+            .flat_map(|entry| {
+                let kept = entry
+                    .retired
+                    .iter()
+                    .filter(|it| it.has_data && !it.row.is_redundant);
+                kept.map(|member| AppAlarm::RetiredMember {
+                    member: member.row.app.clone(),
+                    app: entry.id.app.clone(),
+                })
+            })
+    }
+
     /// `deploying` is `None` except on the leader.
     pub(super) fn refresh(
         &mut self,

@@ -53,24 +53,14 @@ pub(crate) async fn has_member(session: &Session<'_>, app: &str) -> bool {
         .is_some_and(|addon| is_replicated(&addon))
 }
 
-/// Says what a restore or an undo of a service app may lack.
+/// Says what a restore of a service app may lack.
 pub(crate) async fn warn_of_members(session: &mut Session<'_>, app: &str) {
-    let Some(addon) = addon_of(session, app).await else {
-        return;
-    };
     // A member that has only just failed still looks healthy.
-    if is_replicated(&addon) {
+    if has_member(session, app).await {
         session.output.message(
             "warning: the members may have commits that the backups and the archive lack; to recover from a failed machine, start \
              it, rebuild its member or use `onward addon promote` instead of restoring",
         );
-    }
-    for member in addon.members.iter().filter(|member| member.role == "retired") {
-        let name = printable(&member.name);
-        session.output.message(&format!(
-            "warning: the retired member {name} may have commits that neither a restore nor --undo brings back; see `onward app data \
-             list {name}`"
-        ));
     }
 }
 

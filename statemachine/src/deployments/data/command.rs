@@ -177,6 +177,11 @@ pub enum Refusal {
          `onward addon restore` if none is left"
     )]
     NoPrimary { app: Name },
+    #[error(
+        "cannot undo: the former data of `{app}` may lack commits that the retired member `{member}` has; see \"Recover a retired \
+         member\" in the replication guide, or choose a copy from `onward app data list {app}` with `onward app data use`"
+    )]
+    UndoIncomplete { app: Name, member: Name },
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {

@@ -5,7 +5,7 @@ use super::{DirectoryEvent, Event, Refusal, backups, directories, get, needed_no
 use crate::core::{Fault, NodeId, View};
 use crate::deployments::addons::replication::{self, Group};
 use crate::deployments::apps::Name;
-use crate::deployments::instances;
+use crate::deployments::{addons, instances};
 use std::collections::BTreeSet;
 
 /// The nodes that a member must avoid.
@@ -35,10 +35,33 @@ impl Draft<'_> {
     pub(super) fn check_may_leave_group(&self) -> Verdict {
         match self.group()? {
             Some(group) if *group.service() != self.app => self.refuse(|app| Refusal::IsMember { app }),
-            Some(group) if group.accepts_writes() && !group.is_in_sync(&self.app) => {
+            Some(group) if group.is_led() && !group.is_in_sync(&self.app) => {
                 self.refuse(|app| Refusal::MemberBehind { app })
             }
             _ => Ok(()),
+        }
+    }
+
+    /// An undo promises the data from before the restore, but returns only to the service app's.
+    pub(super) fn check_undo_is_complete(&self) -> Verdict {
+        let Some(id) = addons::served_by(self.view, &self.app)? else {
+            return Ok(());
+        };
+        let row = replication::get(self.view, &id)?.unwrap_or_default();
+        if let Some(group) = &row.group
+            && replication::is_superseded(self.view, group)?
+            && !group.is_in_sync(&self.app)
+            && let Some(member) = group.members.iter().find(|it| group.is_in_sync(it)).cloned()
+        {
+            // That member is about to be retired.
+            return self.refuse(|app| Refusal::UndoIncomplete { app, member });
+        }
+        match row.retired.into_iter().find(|it| !it.is_redundant) {
+            Some(retired) => self.refuse(|app| Refusal::UndoIncomplete {
+                app,
+                member: retired.app,
+            }),
+            None => Ok(()),
         }
     }
 

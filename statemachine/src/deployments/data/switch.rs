@@ -78,6 +78,9 @@ impl Draft<'_> {
     }
 
     pub(super) fn undo(&mut self) -> Verdict {
+        if self.row.operation.is_none() {
+            self.check_undo_is_complete()?;
+        }
         match (self.row.operation.clone(), self.row.undo) {
             (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(StartFailure::Canceled)),
             (
