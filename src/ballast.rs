@@ -1,4 +1,4 @@
-//! Holds some disk space, and gives it back when another program has filled the disk, so that the server can still write.
+//! Holds some disk space, and gives it back when another program has filled the disk, so that deleting files stays possible.
 //!
 //! The file has no name, so a crash frees the space for the next start.
 
@@ -10,7 +10,9 @@ use std::path::Path;
 use std::time::Duration;
 
 const BYTES_MAX: u64 = 64 << 20;
-const INTERVAL: Duration = Duration::from_millis(200);
+const INTERVAL: Duration = Duration::from_secs(2);
+/// Space is released while less than this is free.
+const FREE_BYTES_MIN: u64 = 4 << 20;
 
 /// Runs until the process ends, or until it turns out that the file system cannot reserve space.
 pub fn keep(data_dir: &Path) {
@@ -33,12 +35,23 @@ fn adjust(data_dir: &Path, ballast: &mut Option<File>) -> io::Result<()> {
     let [free, total] =
         [space.blocks_available(), space.blocks()].map(|blocks| blocks * space.fragment_size());
     let bytes = BYTES_MAX.min(total / 16);
-    if free < bytes / 4 && ballast.take().is_some() {
+    let held = ballast
+        .as_ref()
+        .map(File::metadata)
+        .transpose()?
+        .map_or(0, |about| about.len());
+    if let Some(file) = ballast.as_ref()
+        && free < FREE_BYTES_MIN
+        && held > 0
+    {
+        // Only a part, because the writer may not have been stopped yet, and would take all of it.
+        let released = held.min(bytes / 4);
+        file.set_len(held - released)?;
         tracing::warn!(
-            bytes,
-            "the disk is full; released the space that was held for this case"
+            bytes = released,
+            "the disk is full; released space that was held for this case"
         );
-    } else if ballast.is_none() && free > onward_node::default_disk_reserve(total) * 2 {
+    } else if held < bytes && free > onward_node::default_disk_reserve(total) * 2 {
         let file = tempfile::tempfile_in(data_dir)?;
         fallocate(&file, FallocateFlags::empty(), 0, bytes.cast_signed())?;
         *ballast = Some(file);

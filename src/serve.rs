@@ -79,6 +79,7 @@ pub async fn run(flags: Flags, inherited: InheritedSockets) -> anyhow::Result<()
             return Err(error);
         }
     };
+    onward_raft::wait_on_full_disk(true);
     if has_reserve {
         crate::ballast::keep(&data_dir);
     }
@@ -212,6 +213,7 @@ impl Server {
         manager::tell(&[NotifyState::Stopping]);
         // Everything serves until then, also new clients of the ingress.
         self.ingress.finished().await;
+        onward_raft::wait_on_full_disk(false);
         self.stop.cancel();
         self.running.wait().await;
         self.node.shutdown().await;

@@ -228,7 +228,7 @@ fn a_server_outlives_a_program_that_takes_all_space_at_once() {
 
     eventually("the server has released its ballast", || {
         let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
-        log.contains("released the space")
+        log.contains("released space")
     });
     eventually("writes are refused", || {
         cluster.metric(node, "onward_raft_writes_refused") == 1.0
@@ -239,4 +239,61 @@ fn a_server_outlives_a_program_that_takes_all_space_at_once() {
         cluster.cli(&["kv", "put", "new", "value"]).status.success()
     });
     assert!(process.0.try_wait().expect("a child").is_none());
+}
+
+/// Without a reserve, nothing refuses a write before it meets the full disk.
+#[test]
+fn writes_to_the_log_and_the_database_wait_for_space() {
+    let cluster = Cluster::start(1);
+    let mut process = on_a_small_disk(&cluster, 1024, 0);
+    let node = cluster.node(1);
+    let url = |key: &str| format!("{}/v1/kv/{key}", node.http);
+    let put = |key: &str, bytes: Vec<u8>| {
+        let request = cluster
+            .http
+            .put(url(key))
+            .header("Content-Type", "application/octet-stream");
+        let response = request.timeout(Duration::from_secs(1)).body(bytes).send();
+        response.is_ok_and(|it| it.status().is_success())
+    };
+    let waits = || {
+        let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
+        log.matches("writes wait until there is space").count()
+    };
+    cluster.ok(&["kv", "put", "kept", "value"]);
+    let filler = format!("/proc/{}/root{}/data/filler", process.0.id(), node.dir.display());
+    // Small values fit into the log's file until a snapshot is due.
+    for bytes in [1, VALUE_BYTES] {
+        let mut file = std::fs::File::create(&filler).expect("writable");
+        std::io::copy(&mut std::io::repeat(0), &mut file).expect_err("the disk is full");
+        drop(file);
+        let (before, mut stored) = (waits(), Vec::new());
+        for key in (0..5000).map(|number| format!("{bytes}-{number}")) {
+            if put(&key, vec![b'x'; bytes]) {
+                stored.push(key);
+            } else if waits() > before {
+                break;
+            }
+            assert!(process.0.try_wait().expect("a child").is_none());
+        }
+        assert!(waits() > before);
+        assert!(
+            cluster
+                .ok(&["kv", "get", "kept", "--consistency", "local"])
+                .contains("value")
+        );
+        std::fs::remove_file(&filler).expect("the filler");
+        eventually("writes succeed", || put("new", vec![b'x']));
+        for key in stored {
+            assert!(
+                cluster
+                    .http
+                    .get(url(&key))
+                    .send()
+                    .expect("a response")
+                    .status()
+                    .is_success()
+            );
+        }
+    }
 }

@@ -133,11 +133,11 @@ impl Node {
     }
 
     /// Asks it to stop and waits until it has.
-    async fn stop(&mut self) {
+    async fn stop(&mut self) -> ExitStatus {
         let pid = self.child.as_ref().expect("it runs").id();
         let pid = Pid::from_raw(i32::try_from(pid).expect("a process id"));
         kill(pid, Signal::SIGTERM).expect("it is asked to stop");
-        self.ended().await;
+        self.ended().await
     }
 
     /// Waits until it ends by itself.
@@ -150,6 +150,14 @@ impl Node {
                 return status;
             }
             assert!(Instant::now() < deadline, "the node goes on\n{}", self.log());
+            tokio::time::sleep(POLL).await;
+        }
+    }
+
+    async fn until_writes_wait(&self) {
+        let deadline = Instant::now() + TIMEOUT;
+        while !self.log().contains("writes wait until there is space") {
+            assert!(Instant::now() < deadline, "no write waits\n{}", self.log());
             tokio::time::sleep(POLL).await;
         }
     }
@@ -308,7 +316,7 @@ async fn a_disk_that_lies_loses_what_was_acknowledged() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_stops_the_node_and_takes_nothing() {
+async fn a_node_with_a_full_disk_can_be_stopped_and_loses_nothing() {
     let Some(mut node) = Node::start(3).await else {
         return;
     };
@@ -317,8 +325,9 @@ async fn a_full_disk_stops_the_node_and_takes_nothing() {
         ..Faults::default()
     });
     let writers = Writers::start(&node, "full", LARGE);
-    let status = node.ended().await;
+    node.until_writes_wait().await;
     let acknowledged = writers.stop().await;
+    let status = node.stop().await;
     assert!(!status.success() && !acknowledged.is_empty(), "{status:?}");
     assert!(node.disk.counts().full > 0);
     let said = node.log();
@@ -380,9 +389,9 @@ async fn a_failed_sync_stops_the_node_and_takes_nothing() {
     assert_eq!(node.disk.counts().failed_syncs, 3);
 }
 
-/// A snapshot is written beside the log: its failure ends the engine and not the log's thread.
+/// A snapshot is written beside the log: the database fails, and not the log's thread.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_disk_that_fills_up_under_a_snapshot_stops_the_node_and_takes_nothing() {
+async fn a_disk_that_fills_up_under_a_snapshot_loses_nothing() {
     let Some(mut node) = Node::configured(5, SNAPSHOTS).await else {
         return;
     };
@@ -392,15 +401,14 @@ async fn a_disk_that_fills_up_under_a_snapshot_stops_the_node_and_takes_nothing(
         space_left: Some(1 << 20),
         ..Faults::default()
     });
-    let status = node.ended().await;
-    let acknowledged = writers.stop().await;
-    let said = node.log();
-    assert!(
-        !status.success() && said.contains("the disk is full. Free up space"),
-        "{said}"
-    );
-    node.disk.power_cut(Loss::Sectors).expect("cuts");
+    node.until_writes_wait().await;
+    let mut acknowledged = writers.stop().await;
     node.disk.set(Faults::default());
+    let writers = Writers::start(&node, "resumed", SMALL);
+    writers.until_acknowledged(300).await;
+    node.kill();
+    acknowledged.extend(writers.stop().await);
+    node.disk.power_cut(Loss::Sectors).expect("cuts");
     node.restart().await;
     assert_eq!(node.missing(&acknowledged).await, [""; 0]);
 }

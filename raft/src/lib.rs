@@ -55,6 +55,7 @@ pub use node::identity::{cluster_of, node_of};
 pub use node::{Node, StartError};
 pub use peer::{Serve, Stream, Streams};
 pub use platform::fault::DIVERGED_EXIT_CODE;
+pub use platform::full_disk::wait_on_full_disk;
 pub use platform::tls::PeerTls;
 #[doc(hidden)]
 pub use state::damage::damage_rows;

@@ -23,6 +23,7 @@ use super::replay::Replay;
 use super::segment::{FRAME_BYTES, Framer, Head, LogMetadata};
 use super::stored::other;
 use crate::platform::files::{File, Files, Open};
+use crate::platform::full_disk;
 use crate::types::{Entry, LogId, Vote};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -122,7 +123,7 @@ impl OpenSegment {
             self.length = at + bytes.len() as u64;
         }
         self.synced = false;
-        self.file.write_at(bytes, at)
+        full_disk::retry(|| self.file.write_at(bytes, at))
     }
 
     fn sync(&mut self) -> io::Result<()> {
@@ -269,9 +270,9 @@ impl LogDisk {
             self.files.remove_file(&path)?;
         }
         if let Some(spare) = pen.spares.pop() {
-            self.files.rename(&spare, &path)?;
+            full_disk::retry(|| self.files.rename(&spare, &path))?;
         }
-        let file: Arc<dyn File> = self.files.open(&path, Open::Write)?.into();
+        let file: Arc<dyn File> = full_disk::retry(|| self.files.open(&path, Open::Write))?.into();
         // A spare keeps its content until its new name is durable: after a crash it may have the old name and be read.
         self.files.sync_dir(&self.dir)?;
         let mut open = OpenSegment {
@@ -327,7 +328,7 @@ impl LogDisk {
             let unread = Arc::get_mut(&mut segment.file).is_some();
             if unread && pen.spares.len() < self.sizes.spares {
                 let spare = path.with_extension("spare");
-                self.files.rename(&path, &spare)?;
+                full_disk::retry(|| self.files.rename(&path, &spare))?;
                 pen.spares.push(spare);
             } else {
                 self.files.remove_file(&path)?;

@@ -17,7 +17,7 @@ const INTERVAL: Duration = Duration::from_millis(500);
 const CLOSE_INTERVAL: Duration = Duration::from_millis(50);
 /// Between two tries to free space.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(2);
-/// Freeing space begins with writing a snapshot, which would stop the node on a disk that is completely full.
+/// Freeing space begins with writing a snapshot, which would stall the database on a disk that is completely full.
 const RECLAIM_BYTES_MIN: u64 = 4 << 20;
 
 impl NodeCore {
@@ -28,6 +28,9 @@ impl NodeCore {
             while self.measure(limits.disk_reserve_bytes).await {
                 let own = self.disk_space.own();
                 let shortage = self.disk_space.own_shortage();
+                if shortage.is_some_and(|own| own.stage == Stage::Critical) {
+                    self.hand_over().await;
+                }
                 let short = shortage.is_some_and(|own| own.free_bytes >= RECLAIM_BYTES_MIN);
                 if short && reclaimed.is_none_or(|(at, _)| at.elapsed() >= RECLAIM_INTERVAL) {
                     let before = reclaimed.map(|(_, applied)| applied);
@@ -40,6 +43,23 @@ impl NodeCore {
             }
         };
         self.token().run_until_cancelled(rounds).await;
+    }
+
+    /// Lets a member with enough space lead, so that one full disk does not stop the cluster's writes.
+    async fn hand_over(&self) {
+        let reports = self.reports.fresh();
+        let has_space = |node: &u64| {
+            let measured = reports.get(node).and_then(|report| report.disk_space);
+            measured.is_some_and(|it| it.stage == Stage::Enough)
+        };
+        if let Some(node) = self.transfer_targets().into_iter().find(has_space) {
+            tracing::warn!(node, "transferring leadership, because this node's disk is full");
+            if let Err(reason) = self.transfer_to(node).await {
+                tracing::warn!(node, %reason, "leadership transfer failed");
+                // Reads pause during each attempt.
+                tokio::time::sleep(RECLAIM_INTERVAL).await;
+            }
+        }
     }
 
     /// One look at the disk; `false` if it cannot be measured.

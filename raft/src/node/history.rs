@@ -8,6 +8,7 @@
 use crate::node::core::NodeCore;
 use crate::platform::clock::Clock;
 use crate::platform::fault::die;
+use crate::platform::full_disk;
 use crate::platform::runtime::blocking;
 use crate::state::historical::{CopyResult, IDLE_MAX};
 use onward_node::{Past, PastError, Proposal};
@@ -104,7 +105,7 @@ impl NodeCore {
         let work = async {
             let core = self.clone();
             // A crash may have come after events were folded and before they were deleted.
-            settle(blocking(move || core.state.cut_journal()).await);
+            settle(blocking(move || full_disk::retry(|| core.state.cut_journal())).await);
             let mut told = false;
             loop {
                 floor.mark_unchanged();
@@ -151,7 +152,7 @@ impl NodeCore {
     /// One step, and then a pause of the same length, so that requests go first.
     async fn advance_base(self: &Arc<Self>) -> bool {
         let (core, began) = (self.clone(), Instant::now());
-        let more = settle(blocking(move || core.state.advance_base()).await);
+        let more = settle(blocking(move || full_disk::retry(|| core.state.advance_base())).await);
         if more {
             tokio::time::sleep(began.elapsed()).await;
         }

@@ -33,7 +33,7 @@ pub(crate) fn leave(what: &str, advice: &str) -> ! {
 /// Recognised by the texts of the operating system and of RocksDB, since RocksDB's interface passes on nothing else.
 pub(crate) fn hint(error: &impl Display) -> &'static str {
     let error = error.to_string();
-    if error.contains("No space left on device") || error.contains("Disk quota exceeded") {
+    if super::full_disk::is_cause_of(&error) {
         "; the disk is full. Free up space or enlarge the disk, then restart the server. Acknowledged \
          writes are safe"
     } else if error.contains("Input/output error") {

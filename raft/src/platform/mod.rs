@@ -4,6 +4,7 @@
 pub(crate) mod clock;
 pub(crate) mod fault;
 pub(crate) mod files;
+pub(crate) mod full_disk;
 pub(crate) mod marker_file;
 pub(crate) mod net;
 pub(crate) mod runtime;

@@ -5,6 +5,7 @@
 //! intact.
 
 use crate::platform::files::{File, Files, Open};
+use crate::platform::full_disk;
 use std::io;
 use std::path::Path;
 
@@ -69,7 +70,7 @@ impl Slots {
         let checksum = crc32fast::hash(&bytes);
         bytes.extend_from_slice(&checksum.to_le_bytes());
         let slot = self.sequence % 2;
-        self.file.write_at(&bytes, slot * SLOT_BYTES as u64)
+        full_disk::retry(|| self.file.write_at(&bytes, slot * SLOT_BYTES as u64))
     }
 
     /// Makes what was written durable.

@@ -10,6 +10,7 @@ use super::snapshot::{Manifest, SnapshotHandle};
 use super::{Snapshot, State};
 use crate::counters::Counters;
 use crate::platform::fault::die;
+use crate::platform::full_disk;
 use crate::platform::runtime::blocking;
 use crate::types::{Applied, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, TypeConfig};
 use futures::{FutureExt, Stream, StreamExt};
@@ -407,7 +408,7 @@ impl RaftSnapshotBuilder<TypeConfig> for Builder {
                 snapshot: older,
             });
         }
-        let built = blocking(move || state.build_snapshot()).await?;
+        let built = blocking(move || full_disk::retry(|| state.build_snapshot())).await?;
         Ok(built.unwrap_or_else(|error| die("building a snapshot", error)))
     }
 }

@@ -11,6 +11,7 @@ use super::hash::HashState;
 use super::unfinished_blobs;
 use crate::log::record::StoredNodes;
 use crate::log::stored::{decode_log_id, encode_log_id, invalid, other};
+use crate::platform::full_disk;
 use crate::types::{LogId, StoredMembership};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use onward_statemachine::{Changes, Fault, Order, Revision, ValueVisitor, View, Visit, codec, journal};
@@ -287,13 +288,16 @@ impl StateDisk for RocksState {
     }
 
     fn write(&self, batch: Batch) -> io::Result<()> {
-        self.land(self.write_batch(&batch), true).map_err(other)
+        // RocksDB refuses writes after a flush has run out of space, and resumes when that flush fits.
+        full_disk::retry(|| self.land(self.write_batch(&batch), true).map_err(other))
     }
 
     fn try_write(&self, batch: Batch) -> io::Result<Option<Batch>> {
         match self.land(self.write_batch(&batch), false) {
             Ok(()) => Ok(None),
-            Err(error) if error.kind() == ErrorKind::Incomplete => Ok(Some(batch)),
+            Err(error) if error.kind() == ErrorKind::Incomplete || full_disk::is_cause_of(&error) => {
+                Ok(Some(batch))
+            }
             Err(error) => Err(other(error)),
         }
     }

@@ -43,6 +43,7 @@ use crate::counters::Counters;
 use crate::log::stored::invalid;
 use crate::platform::fault::die;
 use crate::platform::files::{Files, Open};
+use crate::platform::full_disk;
 use crate::platform::runtime::{new_uuid, watch};
 use crate::types::{LogId, StoredMembership, revision_of};
 use damage::Damage;
@@ -375,19 +376,25 @@ impl State {
     }
 
     fn build_snapshot(&self) -> io::Result<Snapshot> {
+        let temporary = self.snapshot_root().join(format!("building-{}", new_uuid()));
+        // Otherwise, each attempt on a full disk would leave a directory until the next start.
+        self.build_snapshot_in(&temporary)
+            .inspect_err(|_| drop(self.files.remove_dir(&temporary)))
+    }
+
+    fn build_snapshot_in(&self, temporary: &Path) -> io::Result<Snapshot> {
         let begun = Instant::now();
         let generation = self.generation();
         let root = self.snapshot_root();
-        let temporary = root.join(format!("building-{}", new_uuid()));
-        let standing = generation.disk().checkpoint(&temporary)?;
+        let standing = generation.disk().checkpoint(temporary)?;
         let mut checked = self.checked();
         if checked.0 != generation.number {
             *checked = (generation.number, Vec::new());
         }
-        let files = snapshot::list_files(&*self.files, &temporary, &checked.1)?;
+        let files = snapshot::list_files(&*self.files, temporary, &checked.1)?;
         checked.1.clone_from(&files);
         drop(checked);
-        let sealed = snapshot::seal(&self.files, &temporary, &root, &Manifest::new(&standing, files))?;
+        let sealed = snapshot::seal(&self.files, temporary, &root, &Manifest::new(&standing, files))?;
         self.counters.snapshots_built.fetch_add(1, Relaxed);
         self.counters.snapshot_build.count(begun.elapsed());
         self.adopt(Arc::new(sealed))
@@ -417,15 +424,17 @@ impl State {
         let number = self.generation().number + 1;
         let path = states.join(number.to_string());
         let files = &*self.files;
-        if files.exists(&path) {
-            files.remove_dir(&path)?;
-        }
-        snapshot::lay_out(handle, &path)?;
-        let disk = self.stores.open_state(&path)?;
+        let disk = full_disk::retry(|| {
+            if files.exists(&path) {
+                files.remove_dir(&path)?;
+            }
+            snapshot::lay_out(handle, &path)?;
+            self.stores.open_state(&path)
+        })?;
         disk.read(system::check_level).map_err(invalid)?;
         let (standing, begin) = hash::standing(&*disk)?;
         let applied = revision_of(standing.applied.as_ref());
-        point_at(files, &states, number)?;
+        full_disk::retry(|| point_at(files, &states, number))?;
         let next = Arc::new(Generation {
             number,
             files: self.files.clone(),

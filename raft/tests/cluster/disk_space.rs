@@ -1,7 +1,7 @@
 //! A node whose disk is nearly full defers work that needs space.
 
 use super::site::*;
-use onward_node::{PastError, Proposal, ProposeError};
+use onward_node::{Change, PastError, Proposal, ProposeError};
 use onward_raft::Node;
 use onward_statemachine::{Actor, Command, Outcome, Revision, history, system};
 
@@ -53,4 +53,26 @@ async fn a_nearly_full_disk_puts_off_what_takes_room() {
     until("the base to move", async || (base(&node) == floor).then_some(())).await;
     node.reader().past(second).await.expect("is made");
     node.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_leader_with_a_full_disk_hands_over() {
+    let mut site = Site::new(3);
+    let mut nodes = site.start_all().await;
+    write(&nodes[0], "a", "1").await;
+    nodes.remove(0).shutdown().await;
+    let full = start(&mut site, 1 << 60).await;
+    until("the full node to be elected", async || {
+        let change = Change::Transfer { to: Some(full.id()) };
+        nodes[0].cluster().change(change, PROPOSE_MS).await.ok()
+    })
+    .await;
+    until("another leader to accept a write", async || {
+        let outcome = full.proposer().propose(put("b", "1"), PROPOSE_MS).await;
+        (outcome.is_ok() && leader_of(&[&full]).await != full.id()).then_some(())
+    })
+    .await;
+    for node in nodes.into_iter().chain([full]) {
+        node.abandon().await;
+    }
 }
