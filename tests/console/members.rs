@@ -36,8 +36,10 @@ fn serve(repository: &Clone) -> String {
 }
 
 #[test]
-fn a_member_creates_an_app_from_a_repository_and_edits_its_settings() {
+fn a_member_creates_an_app_from_a_repository_and_operates_it() {
     let (site, repository) = (Secure::start(1), Clone::new());
+    repository.write("Procfile", "web: echo greeting $GREETING; exec python3 app.py\n");
+    repository.commit("two");
     site.ok(&words("team create red --disk 500 --apps 3"), "");
     let token = site.ok(&words("token create ann --team red"), "");
     let browser = Browser::start();
@@ -66,6 +68,39 @@ fn a_member_creates_an_app_from_a_repository_and_edits_its_settings() {
     assert!(described().contains("\"memory_mib\": 200"));
     assert_eq!(browser.barriers(), Vec::<String>::new());
     picture(&browser, "settings");
+
+    let serves = |release: u32| {
+        eventually(&format!("release {release} serves"), || {
+            let app: serde_json::Value = serde_json::from_str(&described()).expect("JSON");
+            app["serving"]["active"]["release"] == release && app["serving"]["rollout"].is_null()
+        });
+    };
+    serves(2);
+    browser.press("Add-ons and backups");
+    browser.press("Add add-on");
+    browser.press("Review");
+    browser.confirm("Add");
+    serves(3);
+    assert!(
+        site.ok(&words("exec wiki -- printenv DATABASE_URL"), "")
+            .starts_with("postgres")
+    );
+    picture(&browser, "add-ons");
+
+    browser.press("Variables");
+    browser.press("Add variable");
+    browser.fill("Name", "GREETING");
+    browser.fill("Value", "hello");
+    browser.press("Review");
+    browser.confirm("Apply and roll out");
+    serves(4);
+    browser.press("Logs");
+    browser.shows("greeting hello");
+    browser.press("Deploys");
+    browser.press("Roll back to release 3");
+    browser.confirm("Roll back");
+    serves(3);
+    assert!(!site.ok(&words("exec wiki -- printenv"), "").contains("GREETING"));
 
     browser.go("team/red");
     browser.shows("of 500 MiB");

@@ -38,6 +38,19 @@ fn a_team_manages_its_tokens_and_is_suspended_and_deleted() {
         ci,
         &format!("deploy red-app --from {}", source.path().display()),
     ));
+    said(&as_token(
+        &site,
+        &ann,
+        "app set pushed --repository onward:pushed --static . --no-deploy",
+    ));
+    let url = site.text("/nodes/0/http").replace("https:", "http:");
+    let mut push = Command::new("git");
+    push.current_dir(source.path())
+        .env("HEADER", format!("Authorization: Bearer {}", ann.trim()))
+        .args(words(&format!(
+            "--config-env=http.extraHeader=HEADER push {url}/git/pushed main"
+        )));
+    said(&run(&mut push, ""));
     refused(&as_token(&site, ci, "app get other"), "read app/other");
     refused(
         &as_token(&site, ci, "token create more --team red --expires 1h"),
@@ -80,6 +93,14 @@ fn a_team_manages_its_tokens_and_is_suspended_and_deleted() {
     tar.arg("-xzOf").arg(export.join("data/red-app.tar.gz"));
     assert!(said(&run(&mut tar, "")).contains("red-secret"));
     assert!(export.join("apps/other.yaml").exists() && export.join("files/red-app").exists());
+    let mut clone = Command::new("git");
+    said(&run(
+        clone
+            .current_dir(&export)
+            .args(words("clone repositories/pushed.bundle")),
+        "",
+    ));
+    assert!(export.join("pushed/app.py").exists());
     assert_eq!(team_files(&site), "");
     for kind in ["app", "secret", "file", "token", "team"] {
         let listed = site.ok(&[kind, "list"], "");

@@ -1,5 +1,6 @@
 //! Authentication and authorization: logins, tokens, roles and secrets.
 
+mod git_bundle;
 pub(crate) mod git_credential;
 pub(crate) mod invitation;
 pub(crate) mod login;

@@ -1,5 +1,6 @@
 //! Saves what a team owns in a local directory, before the team is deleted.
 
+use super::git_bundle;
 use crate::deployments::{addons, backups};
 use crate::files::get;
 use crate::shell::platform;
@@ -16,7 +17,7 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) const OMITTED: &str =
-    "the export does not contain pushed repositories, logs, earlier backups or the data of deleted apps";
+    "the export does not contain logs, earlier backups or the data of deleted apps";
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(format!("cannot write {}: {error}", path.display()))
@@ -52,15 +53,15 @@ pub(super) async fn check_secrets(session: &Session<'_>, team: &str) -> Result {
 
 /// The path for an object. The names of secrets and files may contain slashes.
 fn path_for(directory: &Path, kind: &str, name: &str) -> Result<PathBuf> {
-    let folder = directory.join(kind);
-    platform::create_private_directory(&folder).map_err(|error| unwritable(&folder, &error))?;
+    let parent = directory.join(kind);
+    platform::create_private_directory(&parent).map_err(|error| unwritable(&parent, &error))?;
     let escape = |(index, byte): (usize, u8)| match byte {
         b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' => char::from(byte).to_string(),
         b'.' if index > 0 => ".".to_owned(),
         // Some file systems ignore case.
         _ => format!("%{byte:02X}"),
     };
-    Ok(folder.join(String::from_iter(name.bytes().enumerate().map(escape))))
+    Ok(parent.join(String::from_iter(name.bytes().enumerate().map(escape))))
 }
 
 /// Suspends the team first, so that nothing is written after its export.
@@ -111,6 +112,7 @@ pub(super) async fn save(
         .iter()
         .filter(|app| is_own(&app.name) && !services.contains(&&app.name))
     {
+        save_repository(session, &app.name, directory).await?;
         save_data(session, &app.name, directory).await?;
     }
     for addon in &addons {
@@ -153,6 +155,20 @@ async fn wait_until_stopped(session: &Session<'_>, app: &str) -> Result {
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
+}
+
+async fn save_repository(session: &Session<'_>, app: &str, directory: &Path) -> Result {
+    let refs = git_bundle::refs(session, app).await?;
+    if refs.is_empty() {
+        return Ok(());
+    }
+    let path = path_for(directory, "repositories", &format!("{app}.bundle"))?;
+    let mut part = private_temporary_for(&path).map_err(|error| unwritable(&path, &error))?;
+    git_bundle::write(session, app, &refs, &mut part).await?;
+    part.as_file().sync_all()?;
+    part.persist(&path)
+        .map(drop)
+        .map_err(|failed| unwritable(&path, &failed.error))
 }
 
 async fn save_data(session: &mut Session<'_>, app: &str, directory: &Path) -> Result {

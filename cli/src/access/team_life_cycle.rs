@@ -24,7 +24,7 @@ pub struct Delete {
     /// Only show what --purge would delete
     #[arg(long, alias = "dry-run", requires = "purge")]
     plan: bool,
-    /// First save the team's manifests, secrets, files, data and databases in this new directory
+    /// First save the team's manifests, repositories, secrets, files, data and databases in this new directory
     #[arg(long, value_name = "DIR", requires = "purge")]
     export: Option<PathBuf>,
     /// Leave the secrets out of the export; saving them requires the permission `reveal`

@@ -46,6 +46,8 @@ pub(crate) struct Pushes {
 struct Term {
     applied: Revision,
     sources: PerApp<Source>,
+    /// The setting with which `sources` was read.
+    credential_teams: BTreeSet<String>,
     /// Follows from `sources`.
     snapshot: Option<Arc<Snapshot>>,
     polls: Polls,
@@ -84,7 +86,12 @@ impl Source {
         let mut watcher = None;
         if !row.deleting && row.spec.watches() && Upstream::of(&row.spec).is_some() {
             let last = instances::rollouts(view, app, None, 1)?.items.pop();
+            let mut upstream = Upstream::of(&row.spec);
+            if !has_site_credentials(view, app)? {
+                upstream = upstream.and_then(Upstream::without_site_logins);
+            }
             watcher = Some(Watcher {
+                upstream,
                 app: app.clone(),
                 spec: row.spec.clone(),
                 running: row.running,
@@ -141,11 +148,13 @@ impl Snapshot {
         ) in staying.iter().copied()
         {
             snapshot.statuses.extend(statuses.iter().cloned());
-            let (Some(watcher), Some(upstream)) = (watcher, Upstream::of(&row.spec)) else {
+            let Some(watcher) = watcher else {
                 continue;
             };
             watches.remove(app);
-            if row.spec.source.pushed_to().is_none() {
+            if row.spec.source.pushed_to().is_none()
+                && let Some(upstream) = watcher.upstream.clone()
+            {
                 let demand = snapshot.demands.entry(upstream).or_default();
                 let own =
                     Some(row.spec.delivery.push.poll_s.unwrap_or(POLL_S)).filter(|seconds| *seconds > 0);
@@ -202,6 +211,13 @@ impl Snapshot {
     }
 }
 
+fn has_site_credentials(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    Ok(teams::has_site_credentials(
+        &teams::credential_teams(view)?,
+        &teams::team_of(view, app)?,
+    ))
+}
+
 fn read_statuses(
     view: &dyn View,
     app: &Name,
@@ -230,8 +246,7 @@ fn read_statuses(
         } else {
             None
         };
-        let has_login = spec.login_secret.is_some()
-            || teams::has_site_credentials(&teams::credential_teams(view)?, &teams::team_of(view, app)?);
+        let has_login = spec.login_secret.is_some() || has_site_credentials(view, app)?;
         if let (Some(forge), Some(repository), true) = (forge, spec.origin().repository(), has_login) {
             let status = Status {
                 app: app.clone(),
@@ -259,9 +274,15 @@ impl Pushes {
 
     fn snapshot(&mut self, pass: &Pass) -> Arc<Snapshot> {
         let Term {
-            sources, snapshot, ..
+            sources,
+            snapshot,
+            credential_teams,
+            ..
         } = &mut self.term;
         pass.read(|view| {
+            if std::mem::replace(credential_teams, teams::credential_teams(view)?) != *credential_teams {
+                *sources = PerApp::default();
+            }
             let before = sources.revision();
             let has_changed = sources.refresh(view, |app, row| Source::read(view, app, row))?;
             // Leftovers belong to no source.
@@ -365,7 +386,10 @@ impl Applier for Pushes {
         for watcher in &snapshot.watchers {
             let refs = match watcher.spec.source.pushed_to() {
                 Some(app) => Some(snapshot.kept.get(&app).unwrap_or(&none)),
-                None => Upstream::of(&watcher.spec).and_then(|upstream| self.term.polls.refs(&upstream)),
+                None => watcher
+                    .upstream
+                    .as_ref()
+                    .and_then(|upstream| self.term.polls.refs(upstream)),
             };
             steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
             missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));
@@ -379,15 +403,18 @@ impl Applier for Pushes {
             failed_reports,
             ..
         } = &self.term;
-        let failed_polls = snapshot.watchers.iter().filter_map(|Watcher { app, spec, .. }| {
-            let upstream = Upstream::of(spec)?;
-            let error = polls.error(&upstream)?;
-            Some(AppAlarm::PollFailed {
-                app: app.clone(),
-                url: upstream.url.clone(),
-                error: error.to_string(),
-            })
-        });
+        let failed_polls = snapshot
+            .watchers
+            .iter()
+            .filter_map(|Watcher { app, upstream, .. }| {
+                let upstream = upstream.as_ref()?;
+                let error = polls.error(upstream)?;
+                Some(AppAlarm::PollFailed {
+                    app: app.clone(),
+                    url: upstream.url.clone(),
+                    error: error.to_string(),
+                })
+            });
         let refused = refused.iter().map(|(app, (.., why))| AppAlarm::PushRefused {
             app: app.clone(),
             reason: why.clone(),

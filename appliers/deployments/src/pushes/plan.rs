@@ -1,6 +1,7 @@
 //! What the refs of a repository mean for an app that watches it. Pure.
 
 use onward_node::alarms::AppAlarm;
+use onward_runner_git::Upstream;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec, preview_name};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Head, REFS_MAX, Refs, Watch};
@@ -13,6 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub(super) struct Watcher {
     pub(super) app: Name,
     pub(super) spec: Spec,
+    /// The repository with the login that the app may use, if it has access at all.
+    pub(super) upstream: Option<Upstream>,
     pub(super) running: bool,
     pub(super) watch: Watch,
     /// The branches that have an open pull request.
@@ -223,6 +226,7 @@ mod tests {
                 .map(|branch| ((*branch).to_owned(), preview_name(&app, branch)))
                 .collect(),
             requested: BTreeSet::new(),
+            upstream: None,
             running: true,
             rolled_out: None,
             leaving: Vec::new(),

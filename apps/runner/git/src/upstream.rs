@@ -21,6 +21,15 @@ impl Upstream {
             login_secret: spec.login_secret.clone(),
         })
     }
+
+    /// For an app that may not use the site's logins. `None` for SSH without a key, which has no anonymous access.
+    pub fn without_site_logins(mut self) -> Option<Upstream> {
+        if self.login_secret.is_none() && is_ssh(&self.url) {
+            return None;
+        }
+        self.login_secret.get_or_insert_with(|| ANONYMOUS.to_owned());
+        Some(self)
+    }
 }
 
 /// Each login has a cache of its own, so that knowing a commit's ID does not give access to it.
@@ -44,6 +53,9 @@ impl Git {
         let Some(name) = login_secret else {
             return Arc::clone(self);
         };
+        if name == ANONYMOUS {
+            return self.anonymous();
+        }
         let logins = self.logins_in(name).filter(|_| !is_ssh(url));
         self.with_login(name, logins, ssh::host(url))
     }
