@@ -66,7 +66,7 @@ fmt-check:
 .PHONY: shellcheck
 shellcheck:
 	shellcheck --external-sources --source-path scripts scripts/* .ci/run packaging/debian/p* \
-		appliers/deployments/hooks/* libs/cloud/scripts/* examples/addon-hook/* tests/cloud/*.sh tests/etcd/*.sh tests/kubernetes/*.sh tests/support/*.sh
+		appliers/deployments/hooks/* apps/apphost/src/network/*.sh libs/cloud/scripts/* examples/addon-hook/* tests/cloud/*.sh tests/etcd/*.sh tests/kubernetes/*.sh tests/support/*.sh
 
 .PHONY: ruff
 ruff:

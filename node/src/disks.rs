@@ -34,4 +34,6 @@ pub struct FileSystemUsage {
     pub free_inodes: u64,
     pub total_inodes: u64,
     pub is_nearly_full: bool,
+    #[serde(default)]
+    pub has_kernel_quotas: bool,
 }

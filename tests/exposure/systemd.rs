@@ -5,7 +5,7 @@ use crate::support::ONWARD;
 use crate::support::command::{run, said};
 use std::process::Command;
 
-/// Builds the disk image in the directory `$1`, from the binary `$2`.
+/// Builds the disk image in the directory `$1`, from the binary `$2` and the kernel in `$3`.
 const BUILD_DISK: &str = r#"set -e
 root=$1/root
 cp -a "$(scripts/install-test-debian)" "$root"
@@ -14,6 +14,8 @@ install -m 644 packaging/onward.service "$root/lib/systemd/system"
 install -m 644 packaging/onward.sysusers "$root/usr/lib/sysusers.d/onward.conf"
 install -D tests/running/app.py "$root/source/app.py"
 install tests/exposure/systemd.sh "$root/check"
+cp "$3"/modules/quota_*.ko* /bin/busybox "$root"
+mkfs.ext4 -q -O quota "$1/data" 2G
 echo 127.0.0.1 localhost >"$root/etc/hosts"
 printf '[Unit]\nWants=dbus.socket\n[Service]\nExecStart=/check\n' >"$root/etc/systemd/system/check.service"
 mkfs.ext4 -q -d "$root" "$1/disk" 6G
@@ -27,7 +29,8 @@ fn the_packaged_unit_limits_teams_across_restarts() {
         Command::new("sh")
             .args(["-c", BUILD_DISK, "sh"])
             .arg(dir.path())
-            .arg(ONWARD),
+            .arg(ONWARD)
+            .arg(test_kernel()),
         "",
     ));
     let machine = Command::new("timeout")
@@ -42,7 +45,13 @@ fn the_packaged_unit_limits_teams_across_restarts() {
             "-drive",
             "file=disk,format=raw,if=none,id=disk,cache=unsafe",
             "-device",
-            "nvme,drive=disk,serial=1",
+            "nvme,serial=1",
+            "-device",
+            "nvme-ns,drive=disk,nsid=1",
+            "-drive",
+            "file=data,format=raw,if=none,id=data,cache=unsafe",
+            "-device",
+            "nvme-ns,drive=data,nsid=2",
         ])
         .current_dir(dir.path())
         .output();

@@ -10,6 +10,9 @@ limit_is_in_force() {
     [ "$(cat /sys/fs/cgroup/system.slice/onward.service/onward-*-red/pids.max)" = 40 ]
 }
 
+/busybox insmod /quota_tree.ko*
+/busybox insmod /quota_v2.ko*
+mount --mkdir -o usrquota /dev/nvme0n2 /var/lib/onward-apps
 systemd-sysusers
 onward init --address 127.0.0.1 --cluster north --data-dir /var/lib/onward --config /etc/onward.toml >/dev/null
 chown -R onward: /var/lib/onward
@@ -42,4 +45,22 @@ until limit_is_in_force; do sleep 1; done
 systemctl daemon-reload
 limit_is_in_force
 grep -x "$replica" /sys/fs/cgroup/system.slice/onward.service/onward-*-red/cgroup.procs
+
+# With CAP_SYS_ADMIN (bit 21), which apps do not get, the kernel refuses one allocation beyond the disk quota.
+allocate() { onward exec web -- sh -c "fallocate -l 100M \$DATA_DIR/large" </dev/null; }
+onward team set red --disk 20
+onward node disks | grep kernel && exit
+mkdir /etc/systemd/system/onward.service.d
+printf '%s\n' '[Service]' {AmbientCapabilities,CapabilityBoundingSet}=CAP_SYS_ADMIN >/etc/systemd/system/onward.service.d/quota.conf
+systemctl daemon-reload
+systemctl restart onward
+until onward node disks | grep kernel; do sleep 1; done
+capabilities=$(onward exec web -- sed -n 's/^CapPrm:\t//p' /proc/self/status </dev/null)
+[ $((0x$capabilities >> 21 & 1)) = 0 ]
+allocate 2>&1 | grep -i 'disk quota'
+[ "$(du -m /var/lib/onward-apps/web/large | cut -f 1)" -le 41 ]
+onward run web -- sh -c "rm \$DATA_DIR/large" </dev/null
+onward team set red --unset disk
+while onward node disks | grep kernel; do sleep 1; done
+until allocate; do sleep 1; done
 echo "ALL CHECKS" PASSED

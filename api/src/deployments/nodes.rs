@@ -157,6 +157,7 @@ async fn disks(app: App, Path(node): Path<u64>, Params(params): Params<ReadParam
             reserve_bytes: it.reserve_bytes,
             free_inodes: (it.total_inodes > 0).then_some(it.free_inodes),
             nearly_full: it.is_nearly_full,
+            kernel_quotas: it.has_kernel_quotas,
         });
     let file_systems = file_systems.collect();
     found.map(|_| Disks { node, file_systems }).answer()

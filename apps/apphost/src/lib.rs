@@ -177,6 +177,7 @@ impl AppHost {
                 uids,
                 private: runner.private_address(),
                 networks: containers.gateways(),
+                exposes_instances: config.ingress.instance_address.is_some(),
                 firewall: Firewall::of_node(&directory),
                 state: Default::default(),
             }),

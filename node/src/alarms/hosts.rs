@@ -79,11 +79,12 @@ alarms! {
     }
 
     /// A file system that apps use has reached its reserve of space or inodes.
-    DiskNearlyFull { directory: String, free_mib: u64, free_inodes: Option<u64> }
+    DiskNearlyFull { directory: String, free_mib: u64, free_inodes: Option<u64>, largest: Option<(String, u64)> }
     ("app_disk", "apps", Critical, "disk-space.md#a-disk-is-nearly-full") {
         let inodes = free_inodes.map(|count| format!(" and {count} inodes")).unwrap_or_default();
+        let largest = largest.as_ref().map(|(path, mib)| format!("; their largest directory is {path} ({mib} MiB)")).unwrap_or_default();
         about_site(format!(
-            "the disk with {directory} is nearly full ({free_mib} MiB{inodes} free), so apps that keep writing to it are stopped"
+            "the disk with {directory} is nearly full ({free_mib} MiB{inodes} free), so apps that keep writing to it are stopped{largest}"
         ))
         .command("; see ", "node disks")
         .key(directory)
@@ -122,6 +123,15 @@ alarms! {
              private address of a shared app"
         ))
         .key(format!("{owner}:{port}"))
+    }
+
+    /// Another machine has connected directly to a team's port. Network isolation would refuse that.
+    RemoteConnection { owner: String, port: u16 } ("team_connection", "apps", Warning, "teams.md#network-isolation") {
+        about(Team, owner, format!(
+            "another machine connects directly to port {port} of team `{owner}`, which network isolation would refuse; use the \
+             app's private address, or publish a port"
+        ))
+        .key(port)
     }
 
     /// An agent cannot apply the site settings, open its ports or save its state.

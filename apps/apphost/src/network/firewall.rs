@@ -1,4 +1,4 @@
-//! The node's nftables table, which refuses TCP connections between teams. It inspects only the packets that open a connection.
+//! The node's nftables table, which refuses connections between teams. Of TCP, it inspects only the packets that open one.
 //!
 //! A connection's conntrack mark is the user ID of the team that opened it. The kernel knows a listener's user only when the
 //! listener responds, so such a connection is refused by dropping that response, and resetting the client's next attempt.
@@ -7,7 +7,7 @@ use ipnet::Ipv4Net;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 use std::os::unix::ffi::OsStrExt;
 use std::path::Path;
 use std::process::Stdio;
@@ -15,8 +15,14 @@ use tokio::io::AsyncWriteExt;
 
 /// The mark of a connection whose response was dropped. No user has this ID.
 const REFUSED: u32 = u32::MAX;
-const IS_REQUEST: &str = "tcp flags & (syn | ack) == syn";
-const IS_RESPONSE: &str = "tcp flags & (syn | ack) == syn | ack";
+const REQUESTS: [&str; 2] = [
+    "tcp flags & (syn | ack) == syn",
+    "meta l4proto udp ct direction original",
+];
+const RESPONSES: [&str; 2] = [
+    "tcp flags & (syn | ack) == syn | ack",
+    "meta l4proto udp ct direction reply",
+];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Network {
@@ -33,6 +39,10 @@ pub(super) struct Rules {
     pub(super) users: BTreeSet<u32>,
     /// The users that run nothing but apps.
     pub(super) owners: BTreeSet<u32>,
+    /// The users whose listeners other machines may not connect to.
+    pub(super) hidden: BTreeSet<u32>,
+    /// The replicas beyond loopback, on any node or on Kubernetes, that only these users may connect to.
+    pub(super) exposed: BTreeMap<SocketAddrV4, BTreeSet<u32>>,
     /// The addresses of the private ports.
     pub(super) listeners: BTreeSet<Ipv4Addr>,
     /// The private ports that only these users may connect to.
@@ -73,6 +83,11 @@ fn restricted(name: &str, ports: &BTreeMap<u16, BTreeSet<u32>>) -> (String, Stri
     )
 }
 
+/// One rule for each kind of packet.
+fn for_each(packets: [&str; 2], rule: &str) -> String {
+    packets.map(|packet| format!("{packet} {rule}")).join("\n")
+}
+
 impl Rules {
     fn text(&self) -> String {
         let users = elements(&self.users);
@@ -82,6 +97,18 @@ impl Rules {
         let listeners = elements(&self.listeners);
         let (private_sets, private_rule) = restricted("private", &self.private_ports);
         let (replica_sets, replica_rule) = restricted("replica", &self.replica_ports);
+        let hidden = elements(&self.hidden);
+        let endpoint = |address: &SocketAddrV4| format!("{} . {}", address.ip(), address.port());
+        let exposed = elements(self.exposed.keys().map(endpoint));
+        let exposed_callers = elements(self.exposed.iter().flat_map(|(address, users)| {
+            users
+                .iter()
+                .map(move |user| format!("{} . {user}", endpoint(address)))
+        }));
+        let requests = for_each(REQUESTS, "meta skuid @users goto request");
+        let responses = for_each(RESPONSES, "goto response");
+        let incoming = for_each(REQUESTS, "goto incoming");
+        let forwarded = for_each(REQUESTS, "goto forwarded");
         let networks = elements(self.networks.keys());
         let network_marks = elements(
             self.networks
@@ -92,14 +119,14 @@ impl Rules {
             let verdict = if it.is_enforced {
                 "goto refuse"
             } else {
-                "add @to_containers { ct mark . ip daddr . tcp dport }"
+                "add @to_containers { ct mark . ip daddr . th dport }"
             };
             format!("ip daddr {network} ct mark != {} {verdict}\n", it.owner)
         }));
         let response_verdict = if self.is_enforced {
             format!("ct mark set {REFUSED} drop")
         } else {
-            "add @to_processes { ct mark . meta skuid . tcp sport }".to_owned()
+            "add @to_processes { ct mark . meta skuid . th sport }".to_owned()
         };
         format!(
             "set users {{ type uid; {users} }}
@@ -108,6 +135,9 @@ impl Rules {
             set owners {{ type uid; {owners} }}
             set same_team {{ type mark . uid; {same} }}
             set listeners {{ type ipv4_addr; {listeners} }}
+            set hidden {{ type uid; {hidden} }}
+            set exposed {{ type ipv4_addr . inet_service; {exposed} }}
+            set exposed_callers {{ type ipv4_addr . inet_service . mark; {exposed_callers} }}
             {private_sets}
             {replica_sets}
             set networks {{ type ipv4_addr; flags interval; {networks} }}
@@ -116,9 +146,13 @@ impl Rules {
             set to_containers {{ type mark . ipv4_addr . inet_service; flags dynamic; size 256; }}
             chain refuse {{
                 meta l4proto tcp reject with tcp reset
+                reject
             }}
             chain container {{
                 {container_rules}
+            }}
+            chain remote {{
+                ip daddr . tcp dport . ct mark != @exposed_callers goto refuse
             }}
             chain request {{
                 ct mark {REFUSED} goto refuse
@@ -126,21 +160,33 @@ impl Rules {
                 oif lo {replica_rule}
                 oif lo ct mark set meta skuid map @mark_of_user accept
                 ip daddr @networks ct mark set meta skuid map @mark_of_user goto container
+                ip daddr . tcp dport @exposed ct mark set meta skuid map @mark_of_user goto remote
+            }}
+            chain response {{
+                ct mark {REFUSED} drop
+                meta skuid @owners ct mark @user_marks ct mark . meta skuid != @same_team {response_verdict}
+                meta skuid @hidden oif != lo ct mark != @user_marks {response_verdict}
+            }}
+            chain incoming {{
+                ct mark {REFUSED} goto refuse
+                iif != lo ct mark set ip saddr map @mark_of_network
+            }}
+            chain forwarded {{
+                ip daddr @networks ct mark set ip saddr map @mark_of_network goto container
+                ip daddr . tcp dport @exposed ct mark set ip saddr map @mark_of_network goto remote
             }}
             chain output {{
                 type filter hook output priority filter
-                {IS_REQUEST} meta skuid @users goto request
-                {IS_RESPONSE} ct mark {REFUSED} drop
-                {IS_RESPONSE} meta skuid @owners ct mark @user_marks ct mark . meta skuid != @same_team {response_verdict}
+                {requests}
+                {responses}
             }}
             chain input {{
                 type filter hook input priority filter
-                {IS_REQUEST} ct mark {REFUSED} goto refuse
-                {IS_REQUEST} iif != lo ct mark set ip saddr map @mark_of_network
+                {incoming}
             }}
             chain forward {{
                 type filter hook forward priority filter
-                {IS_REQUEST} ip daddr @networks ct mark set ip saddr map @mark_of_network goto container
+                {forwarded}
             }}"
         )
     }
@@ -251,4 +297,55 @@ async fn nft(arguments: &[&str], script: &str) -> Result<String, String> {
         "`nft` failed: {}{advice}",
         errors.lines().next().unwrap_or_default()
     ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Loads the rules in a network namespace, and returns the attempts of `attempts.sh` that get a response.
+    fn answered(rules: &Rules) -> String {
+        let output = std::process::Command::new("unshare")
+            .args([
+                "--net",
+                "--pid",
+                "--fork",
+                "--mount-proc",
+                "sh",
+                "-c",
+                include_str!("attempts.sh"),
+            ])
+            .arg(format!("table inet test {{\n{}\n}}", rules.text()))
+            .output()
+            .unwrap();
+        assert!(
+            output.status.success(),
+            "{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        String::from_utf8(output.stdout).unwrap()
+    }
+
+    #[test]
+    fn other_teams_and_machines_get_no_response() {
+        if !nix::unistd::Uid::effective().is_root() {
+            return onward_testing::skip("switching users requires root");
+        }
+        let teams = BTreeSet::from([70_001, 70_002]);
+        let mut rules = Rules {
+            users: teams.clone(),
+            owners: teams.clone(),
+            hidden: teams,
+            ..Rules::default()
+        };
+        assert_eq!(
+            answered(&rules),
+            "own-tcp other-tcp remote-tcp own-udp other-udp remote-udp own-replica other-replica "
+        );
+        rules.is_enforced = true;
+        rules
+            .exposed
+            .insert("10.99.0.2:9000".parse().unwrap(), [70_001].into());
+        assert_eq!(answered(&rules), "own-tcp own-udp own-replica ");
+    }
 }

@@ -19,7 +19,7 @@ use onward_servers_ingress::routes::{Routes, Routing};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::teams::DEFAULT;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -44,6 +44,8 @@ pub(crate) struct TeamNetwork {
     pub(crate) private: Ipv4Addr,
     /// The network of each app's containers, with the address of its gateway.
     pub(crate) networks: Live<BTreeMap<Name, Ipv4Net>>,
+    /// Whether the operator wants other machines to reach replicas directly.
+    pub(crate) exposes_instances: bool,
     pub(crate) firewall: Firewall,
     pub(crate) state: Mutex<State>,
 }
@@ -53,15 +55,22 @@ pub(crate) struct State {
     /// The user of the team `default`, once the site has other teams.
     default_uid: Option<u32>,
     has_firewall: bool,
-    /// The connections that enforcement would refuse: the calling team, and the target.
-    reported: BTreeSet<(String, Target)>,
+    /// The connections that enforcement would refuse.
+    reported: BTreeSet<Connection>,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Target {
-    App(Name),
-    /// A port that a process or a container of this team listens on.
-    Port(String, u16),
+enum Connection {
+    Private {
+        team: String,
+        app: Name,
+    },
+    /// To a port that a process or a container listens on. The calling team is unknown if it is on another machine.
+    Direct {
+        caller: Option<String>,
+        owner: String,
+        port: u16,
+    },
 }
 
 /// The app of a private port. The further ports of a database are named `APP:PURPOSE`.
@@ -108,10 +117,10 @@ impl TeamNetwork {
         })
     }
 
-    fn report(&self, team: String, target: Target) {
+    fn report(&self, connection: Connection) {
         let reported = &mut self.state().reported;
         if reported.len() < REPORTED_MAX {
-            reported.insert((team, target));
+            reported.insert(connection);
         }
     }
 
@@ -174,8 +183,12 @@ impl TeamNetwork {
         for crossing in self.firewall.crossings(rules).await? {
             let [caller, owner] =
                 [crossing.caller, crossing.owner].map(|uid| self.team_of_user(assignment, uid));
-            if let Some((caller, owner)) = caller.zip(owner) {
-                self.report(caller, Target::Port(owner, crossing.port));
+            if let Some(owner) = owner {
+                self.report(Connection::Direct {
+                    caller,
+                    owner,
+                    port: crossing.port,
+                });
             }
         }
         Ok(())
@@ -183,14 +196,25 @@ impl TeamNetwork {
 
     fn alarms(&self, assignment: &Assignment, policy: &TeamPolicy) -> Vec<HostAlarm> {
         let reported = &mut self.state().reported;
-        reported.retain(|(team, target)| match target {
+        reported.retain(|connection| match connection {
             _ if policy.isolates_network => false,
-            Target::App(app) => assignment.catalog.get(app).is_some_and(|it| !it.is_open_to(team)),
-            Target::Port(..) => true,
+            Connection::Private { team, app } => {
+                assignment.catalog.get(app).is_some_and(|it| !it.is_open_to(team))
+            }
+            Connection::Direct { .. } => true,
         });
-        let alarm = |(team, target): (String, Target)| match target {
-            Target::App(app) => HostAlarm::UnsharedConnection { team, app },
-            Target::Port(owner, port) => HostAlarm::DirectConnection { team, owner, port },
+        let alarm = |connection| match connection {
+            Connection::Private { team, app } => HostAlarm::UnsharedConnection { team, app },
+            Connection::Direct {
+                caller: Some(team),
+                owner,
+                port,
+            } => HostAlarm::DirectConnection { team, owner, port },
+            Connection::Direct {
+                caller: None,
+                owner,
+                port,
+            } => HostAlarm::RemoteConnection { owner, port },
         };
         reported.iter().cloned().map(alarm).collect()
     }
@@ -214,6 +238,9 @@ impl TeamNetwork {
                 .collect(),
             ..Rules::default()
         };
+        if !self.exposes_instances {
+            rules.hidden = &rules.users - &BTreeSet::from([default.uid()]);
+        }
         rules.owners.clone_from(&rules.users);
         if default.name() == SHARED_USER {
             rules.owners.remove(&default.uid());
@@ -225,6 +252,17 @@ impl TeamNetwork {
             };
             let callers = entry.shared_with.iter().chain([&entry.team]);
             let callers = BTreeSet::from_iter(callers.filter_map(|team| teams.get(team.as_str()).copied()));
+            for replica in &routes.replicas {
+                if let Some(address) = replica
+                    .address
+                    .parse()
+                    .ok()
+                    .filter(|it: &Ipv4Addr| !it.is_loopback())
+                {
+                    let address = SocketAddrV4::new(address, replica.port);
+                    rules.exposed.entry(address).or_default().extend(&callers);
+                }
+            }
             if let Some(ports) = routes.exposure.private {
                 let all = ports.own.into_iter().chain([ports.port]);
                 let unpublished = all.filter(|port| !routes.exposure.published.contains_key(port));
@@ -291,7 +329,7 @@ impl Callers for TeamNetwork {
             tracing::debug!(team, %app, "refused a connection from another team");
             return false;
         }
-        self.report(team, Target::App(app));
+        self.report(Connection::Private { team, app });
         true
     }
 }

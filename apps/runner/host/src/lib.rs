@@ -28,4 +28,5 @@ pub mod sockets;
 pub mod team_users;
 pub mod usage;
 pub mod user;
+pub mod user_quota;
 pub mod wal;

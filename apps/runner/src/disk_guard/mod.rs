@@ -4,6 +4,7 @@
 //! those of teams with a quota. In a shortage it stops the writer that has grown most, and leaves the others running.
 
 mod growth;
+mod kernel;
 mod survey;
 mod writers;
 
@@ -12,6 +13,7 @@ pub(crate) use writers::{Writer, Writers};
 use crate::failure::show_error;
 use crate::{Assignment, Link, Report, Settings, TeamPolicy};
 use growth::Baseline;
+use kernel::KernelLimits;
 use onward_node::alarms::HostAlarm;
 use onward_node::{DiskReport, FileSystemUsage, Live, Task, Tasks};
 use onward_runner_builds::Images;
@@ -96,6 +98,7 @@ struct State {
     next_survey: Option<Instant>,
     survey: Survey,
     reported_full: Option<bool>,
+    kernel: KernelLimits,
 }
 
 pub(crate) struct DiskGuard {
@@ -127,6 +130,11 @@ impl DiskGuard {
     async fn pass(&self, task: &Task, state: &mut State) {
         let (assignment, policy) = (self.link.assignment(), self.policy.get());
         self.measure_disks(state).await;
+        let devices = state.disks.keys().copied().collect();
+        state
+            .kernel
+            .update(devices, &assignment, &policy, self.first_uid)
+            .await;
         let is_filling = state.disks.values().any(|disk| disk.is_filling);
         let is_due = is_filling || state.next_survey.is_none_or(|next| Instant::now() >= next);
         if is_due {
@@ -146,7 +154,7 @@ impl DiskGuard {
         let mut alarms = Vec::new();
         for (device, disk) in state.disks.iter().filter(|(_, disk)| disk.is_short) {
             shortages.insert(Resource::Device(*device), disk.shortage());
-            alarms.push(disk.alarm());
+            alarms.push(disk.alarm(&state.survey));
         }
         let mut over_quota = BTreeMap::new();
         for (team, bytes) in &usage {
@@ -183,7 +191,11 @@ impl DiskGuard {
             "space is short"
         });
         self.report.set(DiskReport {
-            file_systems: state.disks.values().map(Disk::usage).collect(),
+            file_systems: state
+                .disks
+                .values()
+                .map(|disk| disk.usage(&state.kernel))
+                .collect(),
             team_bytes: usage,
         });
         let is_full = state.disks.values().any(|disk| disk.is_short);
@@ -455,15 +467,22 @@ impl Disk {
         }
     }
 
-    fn alarm(&self) -> HostAlarm {
+    fn alarm(&self, survey: &Survey) -> HostAlarm {
+        let largest = survey
+            .iter()
+            .filter(|(_, it)| it.device == self.now.device && it.writer != Writer::ImageBuilds);
+        let largest = largest
+            .max_by_key(|(_, it)| it.space.bytes)
+            .filter(|(_, it)| it.space.bytes >= MIB);
         HostAlarm::DiskNearlyFull {
+            largest: largest.map(|(path, it)| (path.display().to_string(), it.space.bytes / MIB)),
             directory: self.path.display().to_string(),
             free_mib: self.now.free.bytes / MIB,
             free_inodes: (self.now.total.inodes > 0).then_some(self.now.free.inodes),
         }
     }
 
-    fn usage(&self) -> FileSystemUsage {
+    fn usage(&self, kernel: &KernelLimits) -> FileSystemUsage {
         FileSystemUsage {
             directory: self.path.display().to_string(),
             free_bytes: self.now.free.bytes,
@@ -472,6 +491,7 @@ impl Disk {
             free_inodes: self.now.free.inodes,
             total_inodes: self.now.total.inodes,
             is_nearly_full: self.is_short,
+            has_kernel_quotas: kernel.applies_to(self.now.device),
         }
     }
 }

@@ -36,13 +36,14 @@ fn table(nodes: &[Disks]) -> Table {
             "SIZE",
             "RESERVE",
             "FREE INODES",
+            "QUOTAS",
             "DIRECTORY",
         ],
         &[],
     );
     for node in nodes {
         if node.file_systems.is_empty() {
-            let unknown = std::iter::repeat_with(|| Cell::maybe(None::<u64>)).take(5);
+            let unknown = std::iter::repeat_with(|| Cell::maybe(None::<u64>)).take(6);
             table.push(
                 [Cell::from(node.node), Cell::toned("unknown", Tone::Fair)]
                     .into_iter()
@@ -62,6 +63,7 @@ fn table(nodes: &[Disks]) -> Table {
                 Cell::from(size(disk.total_bytes)),
                 Cell::from(size(disk.reserve_bytes)),
                 Cell::maybe(disk.free_inodes),
+                Cell::from(if disk.kernel_quotas { "kernel" } else { "polling" }),
                 Cell::from(&disk.directory),
             ]);
         }

@@ -188,4 +188,7 @@ pub struct FileSystem {
     pub free_inodes: Option<u64>,
     /// Whether space or inodes are below the reserve.
     pub nearly_full: bool,
+    /// Whether the kernel enforces the teams' disk quotas here, in addition to the node's polling.
+    #[serde(default)]
+    pub kernel_quotas: bool,
 }
