@@ -243,9 +243,10 @@ fn a_server_outlives_a_program_that_takes_all_space_at_once() {
 
 /// Without a reserve, nothing refuses a write before it meets the full disk.
 #[test]
+#[ignore = "takes a minute: `make nightly`"]
 fn writes_to_the_log_and_the_database_wait_for_space() {
     let cluster = Cluster::start(1);
-    let mut process = on_a_small_disk(&cluster, 1024, 0);
+    let mut process = on_a_small_disk(&cluster, 300, 0);
     let node = cluster.node(1);
     let url = |key: &str| format!("{}/v1/kv/{key}", node.http);
     let put = |key: &str, bytes: Vec<u8>| {

@@ -365,6 +365,12 @@ impl StateDisk for RocksState {
     }
 
     fn checkpoint(&self, path: &Path) -> io::Result<AppliedState> {
+        // After a full disk, RocksDB resumes only once its queue of flushes is empty, so retries must not add to it.
+        if let Err(error) = self.land(WriteBatch::default(), false)
+            && full_disk::is_cause_of(&error)
+        {
+            return Err(other(error));
+        }
         let checkpoint = Checkpoint::new(&self.db).map_err(other)?;
         checkpoint.create_checkpoint(path).map_err(other)?;
         RocksState::open_frozen(path)?.standing()

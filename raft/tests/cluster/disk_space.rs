@@ -69,7 +69,7 @@ async fn a_leader_with_a_full_disk_hands_over() {
     .await;
     until("another leader to accept a write", async || {
         let outcome = full.proposer().propose(put("b", "1"), PROPOSE_MS).await;
-        (outcome.is_ok() && leader_of(&[&full]).await != full.id()).then_some(())
+        (outcome.is_ok() && leader_of(&[&full, &nodes[0], &nodes[1]]).await != full.id()).then_some(())
     })
     .await;
     for node in nodes.into_iter().chain([full]) {
