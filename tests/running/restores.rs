@@ -5,7 +5,7 @@ use super::{RUN, ask, home, json, told};
 use crate::addons::hooks::{site_postgres, site_postgres_in};
 use crate::addons::postgres::{service_app, sql};
 use crate::support::small_disk::SmallDisk;
-use crate::support::{Cluster, Process, eventually};
+use crate::support::{Cluster, Process, eventually, eventually_within};
 use serde_json::Value;
 use std::fs;
 use std::path::PathBuf;
@@ -162,9 +162,19 @@ impl<'a> Subject<'a> {
                     }
                     Some(_) => &["tuesday"],
                 };
-                eventually(
-                    &format!("the data is {expected:?} after backup {backup}, {step}: {failure}"),
-                    || expected.contains(&(self.read)(self.cluster).as_str()),
+                // Each fault may crash the app, so its restart backoff grows to five minutes.
+                let mut word = String::new();
+                eventually_within(
+                    Duration::from_secs(360),
+                    &format!("it runs after backup {backup}, {step}"),
+                    || {
+                        word = (self.read)(self.cluster);
+                        ["monday", "tuesday", "bad"].contains(&word.as_str())
+                    },
+                );
+                assert!(
+                    expected.contains(&word.as_str()),
+                    "the data is {word} after backup {backup}, {step}: {failure}"
                 );
             }
         }

@@ -447,7 +447,12 @@ pub(super) async fn arrive(session: &mut Session<'_>, app: &str, asked: u64) -> 
         } else if !found.value.running {
             text += "\nthe app is stopped, so Onward has not checked that it starts on this data";
         }
-        if backups.can_undo && !backups.awaits_start {
+        if let Some(member) = &backups.member_ahead {
+            text += &format!(
+                "\nwarning: this data may lack commits that the retired member {} has; see \"Recover a retired member\" in the replication guide",
+                printable(member)
+            );
+        } else if backups.can_undo && !backups.awaits_start {
             text += &format!("\nthe previous data is kept as a copy{undo}");
         }
         text + &format!("\nlist all copies with `onward app data list {app}`")

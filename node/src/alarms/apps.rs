@@ -156,7 +156,7 @@ alarms! {
     ("retired_member", "apps", Warning, "addon-replication.md#recover-a-retired-member") {
         about(App, app, format!("the retired member `{member}` may have commits that the database of app `{app}` lacks"))
             .key(member)
-            .command("; save what you need, and then delete its data: see ", format!("app data list {member}"))
+            .command("; follow \"Recover a retired member\" in the replication guide, starting with ", format!("app data list {member}"))
     }
 
     /// An app's data directory is missing, empty or superseded.

@@ -114,6 +114,7 @@ fn described(home: Option<&data::Data>, row: &data::Backups, directories: &data:
         default_time: directories.default_time(home).map(time),
         recovered_to: directories.replay.as_ref().map(|it| time(it.until)),
         stored_size: None,
+        member_ahead: None,
         can_undo,
         undo_backup,
     }
@@ -176,8 +177,9 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         let mut backups = described(home.as_ref(), &data::backups(view, &name)?, &directories);
         let files = data::with_sizes(view, data::backup_files(view, &name, |_| true)?)?;
         backups.stored_size = files.iter().map(|(_, size)| *size).reduce(u64::saturating_add);
+        backups.member_ahead = data::member_ahead(view, &name)?.map(|member| member.0);
         if let Some(copy) = directories.undo_copy() {
-            backups.can_undo = is_in_service(&app, view, copy.node)?;
+            backups.can_undo = backups.member_ahead.is_none() && is_in_service(&app, view, copy.node)?;
         }
         Ok(apps::get(view, &name)?.map(|_| backups))
     });

@@ -194,9 +194,15 @@ async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call
 
 async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
     let name = Name(name);
-    let row = app.read(Fresh::default(), |view| data::directories(view, &name));
-    let row = row.await?.value;
-    if let Some(copy) = row.undo_copy().filter(|_| row.operation.is_none()) {
+    let row = app.read(Fresh::default(), |view| {
+        Ok((data::directories(view, &name)?, data::member_ahead(view, &name)?))
+    });
+    let (row, member_ahead) = row.await?.value;
+    // With such a member, bringing the node back would not help.
+    if row.operation.is_none()
+        && member_ahead.is_none()
+        && let Some(copy) = row.undo_copy()
+    {
         check_in_service(&app, &name, copy)?;
     }
     app.propose(call, DirectoryCommand::Undo.on(&name))

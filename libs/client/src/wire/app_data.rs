@@ -48,6 +48,9 @@ pub struct Backups {
     /// The backup that has the data from before the last import, or the last restore of an external database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub undo_backup: Option<u64>,
+    /// A retired member of a replicated database that may have commits which this data lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_ahead: Option<String>,
     /// Whether a restored dump is loaded only when the stopped app starts. If that fails, the app returns to its previous data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_start: bool,

@@ -179,7 +179,7 @@ pub enum Refusal {
     NoPrimary { app: Name },
     #[error(
         "cannot undo: the former data of `{app}` may lack commits that the retired member `{member}` has; see \"Recover a retired \
-         member\" in the replication guide, or choose a copy from `onward app data list {app}` with `onward app data use`"
+         member\" in the replication guide. To return to a copy without those commits, use `onward app data use`"
     )]
     UndoIncomplete { app: Name, member: Name },
 }

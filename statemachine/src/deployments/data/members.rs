@@ -26,6 +26,29 @@ pub fn nodes_of_other_members(view: &dyn View, group: &Group, app: &Name) -> Res
     Ok(nodes)
 }
 
+/// A former member that may have commits which none of a service app's directories has.
+pub fn member_ahead(view: &dyn View, app: &Name) -> Result<Option<Name>, Fault> {
+    let Some(id) = addons::served_by(view, app)? else {
+        return Ok(None);
+    };
+    let row = replication::get(view, &id)?.unwrap_or_default();
+    if let Some(group) = &row.group
+        && replication::is_superseded(view, group)?
+        && !replication::is_redundant(view, group)?
+    {
+        // The members are about to be retired.
+        return Ok(group.members[1..]
+            .iter()
+            .max_by_key(|it| group.is_in_sync(it))
+            .cloned());
+    }
+    Ok(row
+        .retired
+        .into_iter()
+        .find(|it| !it.is_redundant)
+        .map(|it| it.app))
+}
+
 impl Draft<'_> {
     fn group(&self) -> Result<Option<Group>, Fault> {
         Ok(replication::working_group(self.view, &self.app)?.map(|(_, group)| group))
@@ -39,29 +62,6 @@ impl Draft<'_> {
                 self.refuse(|app| Refusal::MemberBehind { app })
             }
             _ => Ok(()),
-        }
-    }
-
-    /// An undo promises the data from before the restore, but returns only to the service app's.
-    pub(super) fn check_undo_is_complete(&self) -> Verdict {
-        let Some(id) = addons::served_by(self.view, &self.app)? else {
-            return Ok(());
-        };
-        let row = replication::get(self.view, &id)?.unwrap_or_default();
-        if let Some(group) = &row.group
-            && replication::is_superseded(self.view, group)?
-            && !group.is_in_sync(&self.app)
-            && let Some(member) = group.members.iter().find(|it| group.is_in_sync(it)).cloned()
-        {
-            // That member is about to be retired.
-            return self.refuse(|app| Refusal::UndoIncomplete { app, member });
-        }
-        match row.retired.into_iter().find(|it| !it.is_redundant) {
-            Some(retired) => self.refuse(|app| Refusal::UndoIncomplete {
-                app,
-                member: retired.app,
-            }),
-            None => Ok(()),
         }
     }
 

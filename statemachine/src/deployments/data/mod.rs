@@ -46,7 +46,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub use failure::{Failure, LoadEnd, LoadOutcome, StartFailure};
 pub use load::{Imported, Load, LoadSource, LoadStep};
-pub use members::nodes_of_other_members;
+pub use members::{member_ahead, nodes_of_other_members};
 pub use nodes::{
     NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
 };

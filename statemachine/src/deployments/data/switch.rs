@@ -78,8 +78,12 @@ impl Draft<'_> {
     }
 
     pub(super) fn undo(&mut self) -> Verdict {
-        if self.row.operation.is_none() {
-            self.check_undo_is_complete()?;
+        // The backup that precedes an import has all data of its time.
+        if self.row.operation.is_none()
+            && !matches!(self.row.undo, Some(Undo::Backup(_)))
+            && let Some(member) = super::member_ahead(self.view, &self.app)?
+        {
+            return self.refuse(|app| Refusal::UndoIncomplete { app, member });
         }
         match (self.row.operation.clone(), self.row.undo) {
             (Some(Operation::Trial { since, .. }), _) => self.end_trial(since, Some(StartFailure::Canceled)),

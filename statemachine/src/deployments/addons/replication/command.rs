@@ -1,6 +1,6 @@
 use super::types::*;
 use super::{Event, query};
-use crate::core::{Fault, Revision, Stop, View, check_label};
+use crate::core::{Revision, Stop, View, check_label};
 use crate::deployments::addons::{self, Id};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::data;
@@ -149,7 +149,7 @@ fn form(
 fn dissolve(view: &dyn View, addon: &addons::Addon, group: &Group) -> Result<Event, Stop<addons::Refusal>> {
     let service = group.service();
     let is_superseded = query::is_superseded(view, group)?;
-    let is_redundant = group.is_in_sync(service) && (!is_superseded || has_former_data(view, service)?);
+    let is_redundant = query::is_redundant(view, group)?;
     if !addon.is_removing() {
         if data::directories(view, service)?.operation.is_some() {
             return refuse(Refusal::Busy);
@@ -163,15 +163,6 @@ fn dissolve(view: &dyn View, addon: &addons::Addon, group: &Group) -> Result<Eve
         is_redundant,
         is_superseded,
     })
-}
-
-/// Whether the directory that a restore has replaced is known to exist. It is not if its node or its disk was lost.
-fn has_former_data(view: &dyn View, service: &Name) -> Result<bool, Fault> {
-    let home = data::get(view, service)?.map(|data| data.node);
-    let row = data::directories(view, service)?;
-    Ok(row.undo_copy().is_some_and(|copy| {
-        !copy.observed.is_empty && (copy.observed.kind == data::Kind::SetAside || Some(copy.node) == home)
-    }))
 }
 
 fn switch_over(view: &dyn View, group: &Group, to: Option<&Name>) -> Result<Event, Stop<addons::Refusal>> {

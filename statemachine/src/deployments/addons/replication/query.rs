@@ -35,6 +35,21 @@ pub fn is_superseded(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     Ok(data::directories(view, group.service())?.replaced > group.formed)
 }
 
+/// Whether a directory of the service app has every commit of the group.
+pub fn is_redundant(view: &dyn View, group: &Group) -> Result<bool, Fault> {
+    let service = group.service();
+    Ok(group.is_in_sync(service) && (!is_superseded(view, group)? || has_former_data(view, service)?))
+}
+
+/// Whether the directory that a restore has replaced is known to exist. It is not if its node or its disk was lost.
+fn has_former_data(view: &dyn View, service: &Name) -> Result<bool, Fault> {
+    let home = data::get(view, service)?.map(|data| data.node);
+    let row = data::directories(view, service)?;
+    Ok(row.undo_copy().is_some_and(|copy| {
+        !copy.observed.is_empty && (copy.observed.kind == data::Kind::SetAside || Some(copy.node) == home)
+    }))
+}
+
 /// Whether the service app has left the group for other data, or is trying to. It returns if that fails.
 pub fn is_frozen(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     let row = data::directories(view, group.service())?;
