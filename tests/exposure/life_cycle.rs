@@ -41,14 +41,21 @@ fn a_team_manages_its_tokens_and_is_suspended_and_deleted() {
     said(&as_token(
         &site,
         &ann,
-        "app set pushed --repository onward:pushed --static . --no-deploy",
+        "app set pushed --repository onward:pushed --static . --previews {branch}.pushed.test --no-deploy",
     ));
-    let url = site.text("/nodes/0/http").replace("https:", "http:");
+    let url = site.text("/nodes/0/http");
+    let pusher = said(&as_token(
+        &site,
+        &ann,
+        "token create pusher --team red --app pushed --expires 1d",
+    ));
+    let pusher = pusher.lines().next().expect("a secret");
     let mut push = Command::new("git");
     push.current_dir(source.path())
-        .env("HEADER", format!("Authorization: Bearer {}", ann.trim()))
+        .env("GIT_SSL_CAINFO", site.text("/ca_file"))
+        .env("HEADER", format!("Authorization: Bearer {pusher}"))
         .args(words(&format!(
-            "--config-env=http.extraHeader=HEADER push {url}/git/pushed main"
+            "--config-env=http.extraHeader=HEADER push {url}/git/pushed main main:draft"
         )));
     said(&run(&mut push, ""));
     refused(&as_token(&site, ci, "app get other"), "read app/other");

@@ -47,7 +47,7 @@ limit_is_in_force
 grep -x "$replica" /sys/fs/cgroup/system.slice/onward.service/onward-*-red/cgroup.procs
 
 # With CAP_SYS_ADMIN (bit 21), which apps do not get, the kernel refuses one allocation beyond the disk quota.
-allocate() { onward exec web -- sh -c "fallocate -l 100M \$DATA_DIR/large" </dev/null; }
+allocate() { onward exec web -- sh -c "touch \$DATA_DIR/kept; fallocate -l 100M \$DATA_DIR/large" </dev/null; }
 onward team set red --disk 20
 onward node disks | grep kernel && exit
 mkdir /etc/systemd/system/onward.service.d

@@ -43,7 +43,8 @@ pub(super) async fn check_secrets(session: &Session<'_>, team: &str) -> Result {
     };
     match session.client.secret_reveal(name).await {
         Err(Error::Refused(problem)) if problem.status == 403 => Err(Failure::Refused(
-            "exporting the team's secrets requires a role with the rule `reveal secret`; add one to your token, or pass \
+            "exporting the team's secrets requires the permission `reveal secret`. Run `onward role set revealer --allow 'reveal \
+             secret'` and use the token from `onward token create export --role admin --role revealer --expires 1d`, or pass \
              --without-secrets to delete them without a copy"
                 .to_owned(),
         )),

@@ -155,9 +155,16 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
             .output
             .message(&format!("exported team `{name}` to {}", directory.display()));
     }
+    // Earlier alarms would read as if the export or the deletion had failed.
+    let team = session.client.team_get(name).await?.value;
+    let mut shown = if team.deleting {
+        BTreeSet::new()
+    } else {
+        BTreeSet::from_iter(team.alarms)
+    };
     let done = session.client.team_purge(name).await?;
     session.output.message("deleting");
-    let (started, mut shown) = (Instant::now(), BTreeSet::new());
+    let started = Instant::now();
     loop {
         let found = session.client.team_get(name).await;
         for alarm in found.iter().flat_map(|team| &team.value.alarms) {

@@ -48,8 +48,12 @@ fn to_push(
     } in pushes::followers(view, repository, reference)?
     {
         // A team gets the name of a preview only when the preview is created.
-        let is_new_preview = preview_of.is_some_and(|parent| may_write(&parent))
-            && grants.may_claim(view, &Object::new(Owned::App, &app.0))?;
+        let name = Object::new(Owned::App, &app.0);
+        let is_new_preview = match preview_of.filter(may_write) {
+            Some(parent) if grants.is_token_for(&parent.0) => apps::get(view, &app)?.is_none(),
+            Some(_) => grants.may_claim(view, &name)?,
+            None => false,
+        };
         if !is_new_preview && !may_write(&app) {
             return Ok(Some(format!("write app/{app}")));
         }

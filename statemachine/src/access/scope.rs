@@ -155,6 +155,15 @@ impl Grants {
         }
     }
 
+    /// Whether this is a team's token for one app. Such tokens exist only from feature level 12 on.
+    pub(super) fn is_token_for(&self, app: &str) -> bool {
+        self.scope().is_some_and(|scope| {
+            scope
+                .objects
+                .contains(&(Object::new(Owned::App, app), Verb::Write))
+        })
+    }
+
     pub(super) fn with_claims(&self, claims: BTreeSet<Object>) -> Cow<'_, Grants> {
         if claims.is_empty() {
             return Cow::Borrowed(self);

@@ -63,11 +63,9 @@ impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
             Command::SetKey { .. } | Command::Put { .. } | Command::Keep { .. } => DiskEffect::Grows,
-            Command::HandKeyOver { .. }
-            | Command::Read { .. }
-            | Command::Name { .. }
-            | Command::Reveal { .. } => DiskEffect::Keeps,
-            Command::Discard { .. } | Command::Remove { .. } => DiskEffect::Frees,
+            Command::HandKeyOver { .. } | Command::Name { .. } | Command::Reveal { .. } => DiskEffect::Keeps,
+            // `onward run` reads the app's secrets, and is how a team deletes the files that fill a disk.
+            Command::Read { .. } | Command::Discard { .. } | Command::Remove { .. } => DiskEffect::Frees,
         }
     }
 

@@ -194,7 +194,11 @@ impl Store {
     /// Removes all directories of an app.
     pub fn remove(&self, app: &Name) -> io::Result<()> {
         for (path, _) in self.paths()?.remove(app).unwrap_or_default() {
-            remove_tree(&path)?;
+            match remove_tree(&path) {
+                // A file was created meanwhile.
+                Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => remove_tree(&path)?,
+                removed => removed?,
+            }
         }
         self.remove_dump_note(app)
     }
