@@ -54,7 +54,7 @@ pub fn importable(
         }
         if name == "PORT" || name == "HOST" || name.starts_with("ONWARD_") {
             reserved.push(name);
-        } else if is_valid(&name) {
+        } else if name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_') {
             variables.insert(name, variable.value);
         } else {
             invalid.push(format!("`{name}` (line {})", variable.line));
@@ -62,8 +62,7 @@ pub fn importable(
     }
     if !invalid.is_empty() {
         return Err(format!(
-            "cannot import {}: variable names may contain only uppercase letters, digits and underscores, \
-             and must not start with a digit; rename or remove each variable",
+            "cannot import {}: variable names must start with a letter or an underscore; rename or remove each variable",
             invalid.join(", ")
         ));
     }
@@ -74,11 +73,6 @@ pub fn importable(
         ));
     }
     Ok((variables, warnings))
-}
-
-fn is_valid(name: &str) -> bool {
-    !name.starts_with(|c: char| c.is_ascii_digit())
-        && name.chars().all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
 }
 
 fn parse(text: &str) -> Result<Parsed, Error> {

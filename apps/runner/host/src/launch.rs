@@ -12,12 +12,12 @@ use std::ffi::{OsStr, OsString};
 const DEFERRED: &str = "ONWARD_DEFERRED_";
 /// The variable that lists the deferred names.
 const DEFERRED_NAMES: &str = "ONWARD_DEFERRED";
-/// Restores the deferred variables and runs the command. Apps cannot declare lowercase names such as `onward_name`.
+/// Restores the deferred variables and runs the command.
 /// `command` keeps bash from exiting at one of its read-only variables.
 const RESTORE: &str = r#"
-for onward_name in $ONWARD_DEFERRED; do
-    eval "command export $onward_name=\"\$ONWARD_DEFERRED_$onward_name\""
-    unset "ONWARD_DEFERRED_$onward_name"
+for ONWARD_NEXT in $ONWARD_DEFERRED; do
+    eval "command export $ONWARD_NEXT=\"\$ONWARD_DEFERRED_$ONWARD_NEXT\""
+    unset "ONWARD_DEFERRED_$ONWARD_NEXT"
 done
 unset ONWARD_DEFERRED
 exec "$@"
@@ -79,7 +79,7 @@ fn is_declarable(name: &str) -> bool {
     let is_identifier = name.starts_with(|first: char| !first.is_ascii_digit())
         && name
             .bytes()
-            .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_');
+            .all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
     is_identifier && !name.starts_with("ONWARD_")
 }
 
@@ -94,11 +94,12 @@ mod tests {
             ("LD_LIBRARY_PATH", "a \"b\""),
             ("PYTHONUNBUFFERED", ""),
             ("IFS", "_"),
+            ("database__client", "lower case"),
             ("TEXT", "$(exit 1) `false` \\ *"),
         ];
         let launch = Launch::new(&User::own(), declared);
         assert_eq!(launch.env[OsStr::new("PATH")], environment::path());
-        for name in ["LD_LIBRARY_PATH", "IFS", "TEXT"] {
+        for name in ["LD_LIBRARY_PATH", "IFS", "TEXT", "database__client"] {
             assert!(!launch.env.contains_key(OsStr::new(name)), "{name}");
         }
 

@@ -125,7 +125,7 @@ mod tests {
         for (bytes, expected) in [
             (&b"A=1\nB=hunter2\xe9"[..], "line 2 is not valid UTF-8"),
             (b"A=1\nhunter2", "line 2: expected NAME=VALUE"),
-            (b"a=hunter2\n1B=hunter2", "`1B` (line 2), `a` (line 1)"),
+            (b"2a=hunter2\n1B=hunter2", "`1B` (line 2), `2a` (line 1)"),
         ] {
             let error = variables(bytes, &BTreeSet::new()).unwrap_err();
             assert!(error.contains(expected) && !error.contains("hunter2"), "{error}");

@@ -36,7 +36,7 @@ pub(super) const REFUSALS: &[(&str, &str)] = &[
     ),
     (
         "name `{name}` in {field} is not allowed: capital letters, digits and `_`, no digit first",
-        "invalid variable name `{name}` in {field}: use uppercase letters, digits and `_`, and do not start with a digit",
+        "invalid variable name `{name}` in {field}: use letters (only uppercase before feature level 12), digits and `_`, and do not start with a digit; `.`, `-` and `:` require `image`, `dockerfile` or `base_image`",
     ),
     (
         "name `{name}` in {field} is not allowed: PORT, HOST and ONWARD_... are set by the node",

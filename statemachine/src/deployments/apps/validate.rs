@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 const ENV_RESERVED: [&str; 2] = ["PORT", "HOST"];
 const ENV_RESERVED_PREFIX: &str = "ONWARD_";
 const ENV_NAME_BYTES_MAX: usize = 128;
+const VARIABLE_NAMES_FEATURE_LEVEL: u32 = 12;
 
 /// Checks a whole declaration. The allowed fields depend on the feature level of the cluster.
 pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refusal> {
@@ -72,8 +73,18 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     backup::check(&spec.backup)?;
     check_jobs(&spec.jobs)?;
     check_uses(spec)?;
-    check_env("build_env", &spec.build_env, with_secrets)?;
-    check_env("env", &spec.env, with_secrets)?;
+    check_env(
+        "build_env",
+        &spec.build_env,
+        with_secrets,
+        VariableNames::at(level, false),
+    )?;
+    check_env(
+        "env",
+        &spec.env,
+        with_secrets,
+        VariableNames::at(level, spec.is_contained()),
+    )?;
     check_routes(app, spec)?;
     check_times(&spec.health, spec.stop_grace_ms, spec.drain_ms)
 }
@@ -297,13 +308,49 @@ fn check_queue(job: &str, queue: &jobs::QueueOptions) -> Result<(), Refusal> {
     }
 }
 
-/// Whether an app may have a variable of this name.
-pub fn is_variable_name(name: &str) -> bool {
-    let env = Env::from([(name.to_owned(), EnvValue::Plain(String::new()))]);
-    check_env("env", &env, false).is_ok()
+#[derive(Clone, Copy)]
+enum VariableNames {
+    Uppercase,
+    /// A shell passes on no others.
+    Shell,
+    /// Also such as `discovery.type`.
+    Container,
 }
 
-fn check_env(field: &'static str, env: &Env, with_secrets: bool) -> Result<(), Refusal> {
+impl VariableNames {
+    fn at(level: u32, is_contained: bool) -> Self {
+        if level < VARIABLE_NAMES_FEATURE_LEVEL {
+            VariableNames::Uppercase
+        } else if is_contained {
+            VariableNames::Container
+        } else {
+            VariableNames::Shell
+        }
+    }
+
+    fn include(self, name: &str) -> bool {
+        let is_allowed = |c: char| match self {
+            VariableNames::Uppercase => matches!(c, 'A'..='Z' | '0'..='9' | '_'),
+            VariableNames::Shell => c.is_ascii_alphanumeric() || c == '_',
+            VariableNames::Container => c.is_ascii_alphanumeric() || "_.-:".contains(c),
+        };
+        name.starts_with(|first: char| first.is_ascii_alphabetic() || first == '_')
+            && name.chars().all(is_allowed)
+    }
+}
+
+/// Whether every app may have a variable of this name, on nodes of every release.
+pub fn is_variable_name(name: &str) -> bool {
+    let env = Env::from([(name.to_owned(), EnvValue::Plain(String::new()))]);
+    check_env("env", &env, false, VariableNames::Uppercase).is_ok()
+}
+
+fn check_env(
+    field: &'static str,
+    env: &Env,
+    with_secrets: bool,
+    names: VariableNames,
+) -> Result<(), Refusal> {
     let field = field.to_owned();
     if env.len() > ENV_ENTRIES_MAX {
         let count = env.len();
@@ -319,11 +366,8 @@ fn check_env(field: &'static str, env: &Env, with_secrets: bool) -> Result<(), R
     }
     for (name, value) in env {
         check_length(&format!("name in {field}"), name, ENV_NAME_BYTES_MAX)?;
-        let first = |b: u8| b.is_ascii_uppercase() || b == b'_';
-        let named =
-            name.bytes().all(|b| first(b) || b.is_ascii_digit()) && name.bytes().next().is_some_and(first);
         let name = name.clone();
-        if !named {
+        if !names.include(&name) {
             return Err(Refusal::EnvName { field, name });
         }
         if ENV_RESERVED.contains(&name.as_str()) || name.starts_with(ENV_RESERVED_PREFIX) {
