@@ -115,6 +115,42 @@ fn a_site_in_a_subdirectory_is_built_and_then_served() {
 }
 
 #[test]
+fn a_workspace_is_installed_at_its_root_and_its_build_reaches_other_apps() {
+    let cluster = Cluster::start(1);
+    Clone::new().git(&format!("push {}/git/api main", cluster.nodes[0].http));
+    let server = "require('http').createServer((_, out) => out.end(require('words') + process.env.mark)).listen(process.env.PORT, process.env.HOST)";
+    let words = r#"{"name": "words", "version": "1.0.0", "scripts": {"build": "sh build.sh"}}"#;
+    let clone = ordinary(
+        &cluster,
+        &[
+            (".npmrc", "offline=true\n"),
+            ("compose.yaml", "services: {}\n"),
+            ("package.json", r#"{"workspaces": ["store", "words"]}"#),
+            (
+                "store/package.json",
+                r#"{"scripts": {"start": "node a.js"}, "dependencies": {"words": "*"}}"#,
+            ),
+            ("store/a.js", server),
+            ("words/package.json", words),
+            (
+                "words/build.sh",
+                r#"echo "module.exports = '$(curl -s "http://$API_HOST:$API_PORT/")'" >index.js"#,
+            ),
+        ],
+    );
+    told(
+        &cluster,
+        "app set shop --repository onward:shop --detect --directory store --refuse-failed --uses api --route https://Bücher.test/ mark=!",
+    );
+    clone.refused("push onward main", "needs the package `words` of its workspace");
+    told(&cluster, "app set shop --unset directory --no-deploy");
+    clone.commit("three");
+    let output = clone.git("push onward main");
+    assert!(output.contains("compose.yaml is not used"), "{output}");
+    assert_eq!(page(&cluster, "xn--bcher-kva.test"), "one -!");
+}
+
+#[test]
 fn app_init_in_a_subdirectory_prepares_the_first_push() {
     let cluster = Cluster::start(1);
     let clone = ordinary(&cluster, &[("web/index.html", "home")]);

@@ -211,11 +211,9 @@ impl Artifacts {
                 });
             }
         };
-        let user = self.environment.user(app).await?;
-        let mut env = self
-            .environment
-            .unsealed(&self.build_env(inputs), format!("build of app/{}", code.of))
-            .await?;
+        let (mut env, user) = self.environment.of_build(app).await?;
+        let reader = format!("build of app/{}", code.of);
+        env.extend(self.environment.unsealed(&self.build_env(inputs), reader).await?);
         if let Recipe::Detected(plan) = &inputs.recipe {
             let directories = self.path(plan, &plan.runtimes).await?;
             let path = prepend_path(

@@ -5,9 +5,12 @@ use crate::artifacts::{Artifacts, source_inputs};
 use crate::failure::Failure;
 use crate::sources::Code;
 use onward_runner_builds::{BuildError, Dockerfile};
-use onward_runner_detect::{Detected, Directory, Language, Requirement, Tree, detect};
+use onward_runner_detect::{
+    Detected, Directory, Language, Requirement, Tree, check_member, detect, detect_dependencies,
+    unused_deployment_files,
+};
 use onward_runner_drivers::{ProgramKind, Registry};
-use onward_statemachine::deployments::apps::{Detection, Site, Source, SourceId, Spec};
+use onward_statemachine::deployments::apps::{DIRECTORY, Detection, Site, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{Install, Plan, Runtime};
 use onward_statemachine::deployments::releases::Release;
 use std::path::Path;
@@ -16,6 +19,8 @@ use std::sync::Arc;
 const DOCKERFILE: &str = "Dockerfile";
 /// PHP's official image has no Composer, which is copied from an image of its own.
 const COMPOSER: &str = "composer";
+
+const DEBIAN_RELEASES: [&str; 3] = ["trixie", "bookworm", "bullseye"];
 
 fn default_image(language: &str) -> String {
     match language {
@@ -51,6 +56,16 @@ impl Detector {
         let tree = self.artifacts.make_tree(code, &inputs).await?;
         let previous = serving.and_then(|release| release.spec.plan());
         let detection = self.detect_in(&tree, spec, previous).await?;
+        let mut installs = detection.plan.iter().flat_map(|plan| &plan.installs);
+        let installs_packages = installs.any(|install| install.outputs.iter().any(|it| it == "node_modules"));
+        if let Some(directory) = &spec.directory
+            && installs_packages
+        {
+            let mut whole = inputs.clone();
+            whole.env.remove(DIRECTORY);
+            let repository = self.artifacts.make_tree(code, &whole).await?;
+            check_member(&Directory::new(&repository), directory).map_err(Failure::permanent)?;
+        }
         if !self.artifacts.builds.has(&inputs) {
             return Err(Failure::transient(
                 "the source was cleaned up during language detection",
@@ -65,10 +80,10 @@ impl Detector {
         spec: &Spec,
         previous: Option<&Plan>,
     ) -> Result<Detection, Failure> {
-        if spec.container.dockerfile.is_some() {
-            return Ok(with_dockerfile(spec, Detection::default()));
-        }
         let source = Directory::new(tree);
+        if spec.container.dockerfile.is_some() {
+            return Ok(with_dockerfile(spec, &source, Detection::default()));
+        }
         let has_containers = self.drivers.can_run(ProgramKind::Image);
         let allows_dockerfile = spec.build.is_none() && spec.site.is_none() && !spec.is_contained();
         let has_dockerfile = allows_dockerfile && source.exists(DOCKERFILE);
@@ -78,12 +93,14 @@ impl Detector {
                 summary: vec!["detected a Dockerfile".to_owned()],
                 ..Detection::default()
             };
-            return Ok(with_dockerfile(spec, detection));
+            return Ok(with_dockerfile(spec, &source, detection));
         }
-        let mut found = detect(&source).map_err(Failure::permanent)?;
-        if !spec.run.is_empty() || spec.site.is_some() || !spec.workers.is_empty() {
-            found.site = None;
-        }
+        let found = if !spec.run.is_empty() || spec.site.is_some() || !spec.workers.is_empty() {
+            detect_dependencies(&source).map(|found| Detected { site: None, ..found })
+        } else {
+            detect(&source)
+        };
+        let mut found = found.map_err(Failure::permanent)?;
         let builder = self.artifacts.settings.get().builds.buildpacks_builder.clone();
         if let Some(builder) = builder
             && has_containers
@@ -183,21 +200,51 @@ impl Detector {
             });
         }
         let settings = self.artifacts.settings.get();
-        for runtime in &mut runtimes {
+        let is_default = |it: &Runtime| !settings.builds.base_images.contains_key(&it.language);
+        let languages = &mut runtimes[..found.languages.len()];
+        if languages.len() > 1 && languages.iter().all(is_default) {
+            self.choose_common_release(languages).await;
+        }
+        for runtime in runtimes.iter_mut().filter(|it| it.image.is_none()) {
             let template = settings.builds.base_images.get(&runtime.language).cloned();
             let template = template.unwrap_or_else(|| default_image(&runtime.language));
             if template.is_empty() {
                 return Ok(None);
             }
             let image = template.replace("{version}", &runtime.version);
-            let source = Source::of_image(&image);
-            self.artifacts
-                .images
-                .resolve(source.image().unwrap_or_default(), source.reference())
-                .await?;
+            self.check_image(&image).await?;
             runtime.image = Some(image);
         }
         Ok(Some(runtimes))
+    }
+
+    /// Sets the images of the first Debian release that has all of these languages. Their programs share one C library.
+    async fn choose_common_release(&self, runtimes: &mut [Runtime]) {
+        for release in DEBIAN_RELEASES {
+            let image = |it: &Runtime| {
+                format!(
+                    "{}-{release}",
+                    default_image(&it.language).replace("{version}", &it.version)
+                )
+            };
+            let images = Vec::from_iter(runtimes.iter().map(image));
+            let checks = Vec::from_iter(images.iter().map(|image| self.check_image(image)));
+            if futures::future::try_join_all(checks).await.is_ok() {
+                for (runtime, image) in runtimes.iter_mut().zip(images) {
+                    runtime.image = Some(image);
+                }
+                return;
+            }
+        }
+    }
+
+    async fn check_image(&self, image: &str) -> Result<(), BuildError> {
+        let source = Source::of_image(image);
+        self.artifacts
+            .images
+            .resolve(source.image().unwrap_or_default(), source.reference())
+            .await?;
+        Ok(())
     }
 }
 
@@ -247,10 +294,17 @@ fn no_command(found: &Detected, has_dockerfile: bool) -> String {
     let cause = match found.languages.first() {
         _ if has_dockerfile => "the source has a Dockerfile, but no node has a container runtime (install Docker or Podman)".to_owned(),
         Some(first) => format!("detected {}, but no start command", first.language),
+        None if !found.installs.is_empty() => "detected dependencies, but no start command".to_owned(),
         None => "the source has no Dockerfile, Procfile, index.html or dependency file of a supported language (if the app is in a subdirectory, set `directory`)".to_owned(),
     };
+    let notes = String::from_iter(
+        found
+            .notes
+            .iter()
+            .map(|note| format!(". {}", note.trim_end_matches('.'))),
+    );
     format!(
-        "cannot detect how to run the app: {cause}; add a Procfile with the line `web: COMMAND`, or set `run`"
+        "cannot detect how to run the app: {cause}; add a Procfile with the line `web: COMMAND`, or set `run`{notes}"
     )
 }
 
@@ -278,13 +332,18 @@ fn without_optional_languages(source: &Directory, found: &Detected) -> Option<De
         [_, .., last] if last.language == Language::Node => detect(&WithoutNode(source)).ok(),
         _ if found.installs.is_empty() && found.build.is_none() => Some(Detected {
             has_procfile: true,
+            notes: found.notes.clone(),
             ..Detected::default()
         }),
         _ => None,
     }
 }
 
-fn with_dockerfile(spec: &Spec, mut detection: Detection) -> Detection {
+fn with_dockerfile(spec: &Spec, source: &Directory, mut detection: Detection) -> Detection {
+    let unused = unused_deployment_files(source).into_iter();
+    detection
+        .summary
+        .extend(unused.map(|note| format!("warning: {note}")));
     if !spec.system_packages.is_empty() {
         detection.summary.push(
             "warning: `system_packages` is ignored; install the packages with RUN in the Dockerfile"
@@ -324,7 +383,9 @@ fn describe(spec: &Spec, found: Detected, runtimes: Vec<Runtime>, mut warnings: 
     if runtimes.iter().any(|runtime| runtime.language == COMPOSER) {
         system_packages.insert("unzip".to_owned());
     }
-    let has_plan = !found.languages.is_empty() || (image.is_some() && !system_packages.is_empty());
+    let has_steps = !found.installs.is_empty() || found.build.is_some();
+    let has_plan =
+        has_steps || !found.languages.is_empty() || (image.is_some() && !system_packages.is_empty());
     let plan = has_plan.then(|| Plan {
         installs: Vec::from_iter(found.installs.into_iter().map(|install| Install {
             tool: install.tool,
@@ -391,6 +452,8 @@ fn headline(found: &Detected, runtimes: &[Runtime]) -> String {
         parts.push(
             if found.site.is_some() {
                 "a static site"
+            } else if let Some(install) = found.installs.first() {
+                &install.tool
             } else {
                 "no dependencies to install"
             }

@@ -29,6 +29,13 @@ fn detected_defaults(spec: &Spec, process: Option<&ProcessName>) -> BTreeMap<Str
     env
 }
 
+/// `address` replaces the private name for a user who cannot resolve it.
+fn address_variables(app: &Name, address: Option<&String>, port: u16) -> [(String, String); 2] {
+    let [host_variable, port_variable] = variables_of(app);
+    let host = address.cloned().unwrap_or_else(|| name_of(app));
+    [(host_variable, host), (port_variable, port.to_string())]
+}
+
 pub(crate) struct Environment {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) platform: Arc<dyn Platform>,
@@ -62,6 +69,21 @@ impl Environment {
         Ok(self.names.show_to(&self.link.assignment(), app, user).await)
     }
 
+    /// The user of a build outside a container, and the addresses of the apps in `uses`. Those of all apps could change the
+    /// results of existing builds.
+    pub(crate) async fn of_build(&self, app: &Name) -> Result<(BTreeMap<String, String>, User), Failure> {
+        let user = self.app_user(app).await?;
+        let address = (!user.sees_names()).then(|| self.names.address.to_string());
+        let assignment = self.link.assignment();
+        let mut env = BTreeMap::new();
+        if let Some(assigned) = assignment.apps.get(app).filter(|it| it.declared.uses.is_some()) {
+            for (other, port) in self.names.used_apps(&assignment, app, &assigned.declared) {
+                env.extend(address_variables(&other, address.as_ref(), port));
+            }
+        }
+        Ok((env, user))
+    }
+
     /// The environment and the user of one process of an app, or of a one-off command. The log records that `reader` got the
     /// secrets.
     pub(crate) async fn of_program(
@@ -81,9 +103,7 @@ impl Environment {
             if other == *app && process.is_some_and(ProcessName::is_web) {
                 continue;
             }
-            let [host_variable, port_variable] = variables_of(&other);
-            let host = address.clone().unwrap_or_else(|| name_of(&other));
-            env.extend([(host_variable, host), (port_variable, port.to_string())]);
+            env.extend(address_variables(&other, address.as_ref(), port));
         }
         if self
             .link

@@ -2,7 +2,10 @@
 
 use crate::plan::Plan;
 use crate::source::{Source, file_name};
-use crate::{DetectError, Detected, Language, Site, Tree, go, heroku, node, php, python, ruby, rust};
+use crate::{
+    DetectError, Detected, Language, Site, Tree, generators, go, heroku, node, php, python, ruby, rust,
+    unused,
+};
 
 type Detector = fn(&Source<'_>) -> Result<Option<Plan>, DetectError>;
 
@@ -43,14 +46,25 @@ const ADDONS: [(&str, &str); 4] = [
 
 /// Detects how to build and run a tree.
 pub fn detect(tree: &dyn Tree) -> Result<Detected, DetectError> {
-    let source = Source::new(tree);
+    detect_in(&Source::new(tree))
+}
+
+/// As [`detect`], for an app that declares what it runs. Its documentation and the members of its workspace are not built.
+pub fn detect_dependencies(tree: &dyn Tree) -> Result<Detected, DetectError> {
+    let mut source = Source::new(tree);
+    source.has_command = true;
+    detect_in(&source)
+}
+
+fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
     let mut detected = Detected {
         has_dockerfile: source.exists("Dockerfile"),
         has_procfile: source.procfile.is_some(),
+        notes: unused::deployment_files(source),
         ..Detected::default()
     };
     let is_plain_site =
-        !detected.has_procfile && source.exists("index.html") && !node::has_build_script(&source);
+        !detected.has_procfile && source.exists("index.html") && !node::has_build_script(source);
     let procfile = source.procfile.as_deref().unwrap_or_default();
     let web = procfile
         .lines()
@@ -59,7 +73,7 @@ pub fn detect(tree: &dyn Tree) -> Result<Detected, DetectError> {
 
     let mut plans = Vec::new();
     for (language, detector, programs) in DETECTORS {
-        match detector(&source) {
+        match detector(source) {
             Ok(Some(mut plan)) => {
                 plan.programs
                     .extend(programs.iter().map(|program| (*program).to_owned()));
@@ -91,6 +105,16 @@ pub fn detect(tree: &dyn Tree) -> Result<Detected, DetectError> {
             directory: ".".to_owned(),
             spa: false,
         });
+        unused::note_build_files(source, &mut detected);
+        return Ok(detected);
+    }
+
+    if !source.has_command
+        && plans.iter().all(|plan| plan.run.is_none() && plan.site.is_none())
+        && let Some(plans) = generators::detect(source)?
+    {
+        detected.site = plans.first().and_then(|plan| plan.site.clone());
+        merge(plans, &mut detected);
         return Ok(detected);
     }
 
@@ -119,7 +143,8 @@ pub fn detect(tree: &dyn Tree) -> Result<Detected, DetectError> {
         }));
     }
     merge(plans, &mut detected);
-    heroku::apply(&source, &mut detected);
+    unused::note_build_files(source, &mut detected);
+    heroku::apply(source, &mut detected);
     Ok(detected)
 }
 
@@ -148,7 +173,9 @@ fn merge(plans: Vec<Plan>, detected: &mut Detected) {
         if let Some(build) = plan.build {
             builds.insert(position, build);
         }
-        detected.languages.push(plan.requirement);
+        if plan.needs_runtime {
+            detected.languages.push(plan.requirement);
+        }
         detected.installs.extend(plan.installs);
         detected.path.extend(plan.path.into_iter().map(str::to_owned));
         detected.notes.extend(plan.notes);

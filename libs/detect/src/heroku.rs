@@ -20,8 +20,13 @@ const ADDONS: [(&str, &str); 8] = [
 ];
 
 pub(crate) fn apply(source: &Source<'_>, detected: &mut Detected) {
-    let Ok(Some(app)) = source.json("app.json") else {
-        return;
+    let app = match source.json("app.json") {
+        Ok(app) => app.unwrap_or_default(),
+        Err(error) => {
+            return detected.notes.push(format!(
+                "Skipped any add-ons and variables in app.json, because {error}."
+            ));
+        }
     };
     if !app.is_object() || keys(&app).any(|key| FOREIGN_KEYS.contains(&key)) {
         return;

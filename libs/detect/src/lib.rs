@@ -4,6 +4,7 @@
 //! dependency cache. `docs/reference/languages.md` describes the rules for users.
 
 mod combine;
+mod generators;
 mod go;
 mod heroku;
 mod node;
@@ -18,14 +19,17 @@ mod source;
 #[cfg(test)]
 mod tests;
 mod tree;
+mod unused;
 mod version;
 
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use combine::detect;
+pub use combine::{detect, detect_dependencies};
+pub use node::workspace::check_member;
 pub use script::build_script;
 pub use tree::{Directory, Tree};
+pub use unused::unused_deployment_files;
 
 /// A language that Onward can build and run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -115,7 +119,7 @@ pub struct Site {
 pub struct Detected {
     pub has_dockerfile: bool,
     pub has_procfile: bool,
-    /// The first runs the app. Node.js is last if it only builds assets.
+    /// The first runs the app. Node.js is last if it only builds assets. Onward provides no runtime for conda or Hugo.
     pub languages: Vec<Requirement>,
     /// For display: Django, Vite, Rails.
     pub framework: Option<String>,

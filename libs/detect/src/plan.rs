@@ -1,12 +1,14 @@
 //! What the detector of one language reports.
 
 use crate::source::Source;
-use crate::{Install, Requirement, Site, shell};
+use crate::{Install, Language, Requirement, Site, shell};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How to build and run the part of a tree that is in one language.
 pub(crate) struct Plan {
     pub(crate) requirement: Requirement,
+    /// Whether Onward must provide the language.
+    pub(crate) needs_runtime: bool,
     pub(crate) framework: Option<&'static str>,
     pub(crate) installs: Vec<Install>,
     pub(crate) build: Option<String>,
@@ -27,6 +29,7 @@ impl Plan {
     pub(crate) fn new(requirement: Requirement) -> Self {
         Plan {
             requirement,
+            needs_runtime: true,
             framework: None,
             installs: Vec::new(),
             build: None,
@@ -50,6 +53,41 @@ impl Plan {
     pub(crate) fn find_framework(&self, table: &[(&str, &'static str)]) -> Option<&'static str> {
         let found = table.iter().find(|(dependency, _)| self.depends_on(dependency));
         found.map(|(_, name)| *name)
+    }
+
+    /// Builds and runs the app in a directory of the workspace.
+    pub(crate) fn adopt_member(&mut self, directory: &str, member: Plan) {
+        let enter = format!("cd ./{}", shell::word(directory));
+        // pnpm links a member's programs only there.
+        let enter = match member.requirement.language {
+            Language::Node => format!("{enter} && PATH=\"$PWD/node_modules/.bin:$PATH\""),
+            _ => enter,
+        };
+        self.build = member.build.map(|build| format!("{enter} || exit; {build}"));
+        self.run = member.run.map(|run| format!("{enter} && {run}"));
+        self.site = member.site.map(|site| Site {
+            directory: format!("{directory}/{}", site.directory),
+            ..site
+        });
+        self.framework = member.framework;
+        self.is_server = member.is_server;
+        self.dependencies.extend(member.dependencies);
+        self.build_env.extend(member.build_env);
+        self.env.extend(member.env);
+        self.notes.extend(member.notes);
+    }
+
+    /// The only app of a workspace, with its directory. If there are several, a note lists them.
+    pub(crate) fn only_member<T>(&mut self, mut apps: Vec<(String, T)>) -> Option<(String, T)> {
+        if apps.len() <= 1 {
+            return apps.pop();
+        }
+        let directories = Vec::from_iter(apps.iter().take(10).map(|(directory, _)| directory.as_str()));
+        self.notes.push(format!(
+            "The workspace has several apps: {}. Set `build`, and `run` or `static`, for one of them, starting from the root.",
+            directories.join(", ")
+        ));
+        None
     }
 
     /// Sets a variable at build time and at run time.

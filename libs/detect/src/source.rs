@@ -1,8 +1,10 @@
 //! Parses the files of a tree.
 
+use crate::tree::Subtree;
 use crate::{DetectError, Tree};
 use regex::Regex;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Limits the work that a directory with very many entries causes.
 const ENTRIES_MAX: usize = 200;
@@ -11,6 +13,8 @@ const ENTRIES_MAX: usize = 200;
 pub(crate) struct Source<'a> {
     tree: &'a dyn Tree,
     pub(crate) procfile: Option<String>,
+    /// Whether a Procfile or the app itself specifies what to run.
+    pub(crate) has_command: bool,
 }
 
 impl<'a> Source<'a> {
@@ -19,7 +23,44 @@ impl<'a> Source<'a> {
             let lines: Vec<&str> = content_lines(&text).collect();
             lines.join("\n")
         });
-        Source { tree, procfile }
+        Source {
+            tree,
+            has_command: procfile.is_some(),
+            procfile,
+        }
+    }
+
+    /// The directories that a workspace lists, as `apps/web`, `apps/*` or `!apps/old`, and that have this file.
+    pub(crate) fn members(&self, patterns: &[String], file: &str) -> Vec<Subtree<'a>> {
+        let expand = |pattern: &str| {
+            let Some(pattern) = join(".", pattern) else {
+                return Vec::new();
+            };
+            let Some((start, _)) = pattern.split_once('*') else {
+                return vec![pattern];
+            };
+            let mut found = self.children(parent(start), "");
+            found.retain(|path| path.starts_with(start));
+            found
+        };
+        let mut directories = BTreeSet::new();
+        for pattern in patterns.iter().take(ENTRIES_MAX) {
+            match pattern.strip_prefix('!') {
+                // Such as `**/test/**`, which is about deeper directories.
+                Some(excluded) if excluded.starts_with('*') => {}
+                Some(excluded) => directories = &directories - &BTreeSet::from_iter(expand(excluded)),
+                None => directories.extend(expand(pattern)),
+            }
+        }
+        directories.remove(".");
+        let members = directories.into_iter().map(|directory| Subtree {
+            tree: self.tree,
+            directory,
+        });
+        members
+            .filter(|member| member.exists(file))
+            .take(ENTRIES_MAX)
+            .collect()
     }
 
     pub(crate) fn exists(&self, path: &str) -> bool {

@@ -1,5 +1,6 @@
 //! Read-only access to a source tree.
 
+use crate::source::join;
 use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -52,7 +53,7 @@ impl Tree for Directory {
         let mut bytes = Vec::new();
         let file = File::open(path).ok()?;
         file.take(FILE_BYTES_MAX).read_to_end(&mut bytes).ok()?;
-        Some(decode(&bytes).replace("\r\n", "\n"))
+        Some(decode(&bytes).replace("\r\n", "\n").replace('\r', "\n"))
     }
 
     fn list(&self, directory: &str) -> Vec<String> {
@@ -64,6 +65,28 @@ impl Tree for Directory {
             .collect();
         names.sort();
         names
+    }
+}
+
+/// A directory of another tree.
+pub(crate) struct Subtree<'a> {
+    pub(crate) tree: &'a dyn Tree,
+    pub(crate) directory: String,
+}
+
+impl Tree for Subtree<'_> {
+    fn exists(&self, path: &str) -> bool {
+        join(&self.directory, path).is_some_and(|path| self.tree.exists(&path))
+    }
+
+    fn read(&self, path: &str) -> Option<String> {
+        self.tree.read(&join(&self.directory, path)?)
+    }
+
+    fn list(&self, directory: &str) -> Vec<String> {
+        join(&self.directory, directory)
+            .map(|path| self.tree.list(&path))
+            .unwrap_or_default()
     }
 }
 
@@ -91,6 +114,7 @@ mod tests {
         for (bytes, text) in [
             (&b"\xef\xbb\xbfa\r\nb"[..], "a\nb"),
             (b"\xff\xfea\0\r\0\n\0b\0", "a\nb"),
+            (b"a\rb", "a\nb"),
             (b"\xfe\xff\0a\0b", "ab"),
             (b"a\xe9", "a\u{fffd}"),
         ] {

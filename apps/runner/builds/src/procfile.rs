@@ -11,7 +11,11 @@ const BYTES_MAX: u64 = 64 << 10;
 
 /// The Procfile of a tree; an empty one where there is none.
 pub fn read(tree: &Path) -> Result<Procfile, String> {
-    parse(&read_text(tree, "Procfile")?)
+    parse(
+        &read_text(tree, "Procfile")?
+            .replace("\r\n", "\n")
+            .replace('\r', "\n"),
+    )
 }
 
 /// A small text file at the top of a tree; empty if there is none.

@@ -289,10 +289,18 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
     Ok(())
 }
 
+/// Accepts a route as a browser shows it. The server reports an invalid host.
 fn route(text: &str) -> Route {
+    let text = text
+        .strip_prefix("https://")
+        .or(text.strip_prefix("http://"))
+        .unwrap_or(text);
     let (host, path) = text.find('/').map_or((text, "/"), |slash| text.split_at(slash));
     Route {
-        host: host.to_owned(),
+        host: match url::Host::parse(host) {
+            Ok(url::Host::Domain(ascii)) => ascii,
+            _ => host.to_owned(),
+        },
         path: path.to_owned(),
     }
 }

@@ -6,7 +6,7 @@ use super::create;
 use crate::shell::{Failure, Result, Session, printable, temporary_for};
 use clap::Args;
 use onward_api_client::wire::latest::apps::Spec;
-use onward_runner_detect::{Detected, Directory, detect};
+use onward_runner_detect::{Detected, Directory, detect, detect_dependencies};
 use serde::Serialize;
 use std::io::{self, Write};
 use std::path::{Component, Path};
@@ -54,8 +54,8 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
     if !root.is_dir() {
         return Err(Failure::usage(format!("{}: no such directory", root.display())));
     }
-    let detected =
-        detect(&Directory::new(root)).map_err(|error| Failure::usage(printable(&error.to_string())))?;
+    let tree = Directory::new(root);
+    let mut detected = detect(&tree).map_err(|error| Failure::usage(printable(&error.to_string())))?;
     let prefix = create::git(&["rev-parse", "--show-prefix"]);
     let directory = match (&prefix, directory) {
         (None, directory) => directory,
@@ -69,6 +69,11 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
     };
     for line in summary(&detected) {
         session.output.message(&printable(&line));
+    }
+    // Declaring what runs would turn off a generator's or a member's build, so the file does not suggest it.
+    if detect_dependencies(&tree).is_ok_and(|declared| declared.build != detected.build) {
+        detected.run = None;
+        detected.site = None;
     }
     let text = template::render(&app, directory.as_deref(), &detected)?;
     let mut result = Initialized {
@@ -206,6 +211,9 @@ fn summary(detected: &Detected) -> Vec<String> {
         let language = format!("{} {}", requirement.language, requirement.constraint);
         let file = requirement.file.as_ref().map(|file| format!(" (from {file})"));
         found.push(format!("{}{}", language.trim_end(), file.unwrap_or_default()));
+    }
+    if found.is_empty() {
+        found.extend(detected.installs.first().map(|install| install.tool.clone()));
     }
     found.extend(detected.framework.clone());
     found.extend(detected.has_dockerfile.then(|| "a Dockerfile".to_owned()));

@@ -2,6 +2,7 @@
 
 mod frameworks;
 mod install;
+pub(crate) mod workspace;
 
 use crate::combine::mentions;
 use crate::plan::Plan;
@@ -101,7 +102,23 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
         .map(|script| format!("{} run {script}", manager.program()));
     install::configure(source, &package, &manager, &mut plan);
 
-    plan.run = start_command(source, &package);
+    configure_start(source, &package, &mut plan);
+    if plan.run.is_none() && plan.site.is_none() && !source.has_command {
+        workspace::configure(source, &package, &manager, &mut plan);
+    }
+
+    let is_named = mentions(source.procfile.as_deref().unwrap_or_default(), PROGRAMS);
+    let runs = if source.procfile.is_some() {
+        is_named
+    } else {
+        plan.run.is_some()
+    };
+    let has_work = !plan.installs.is_empty() || plan.build.is_some() || !plan.dependencies.is_empty();
+    Ok((runs || has_work).then_some(plan))
+}
+
+fn configure_start(source: &Source<'_>, package: &Package, plan: &mut Plan) {
+    plan.run = start_command(source, package);
     plan.framework = plan.find_framework(SERVER_FRAMEWORKS);
     let start = package.script("start").unwrap_or_default();
     // Projects for static sites often use `start` for the development server.
@@ -113,7 +130,7 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     plan.is_server = has_server && plan.framework.is_some();
     let starts_program = has_server && plan.build.is_some() && mentions(start, &["node", "tsx", "ts-node"]);
     if !plan.is_server && !starts_program {
-        frameworks::configure(source, &package, &mut plan);
+        frameworks::configure(source, package, plan);
         if plan.site.is_none() && !plan.is_server && plan.build.is_some() && source.exists("index.html") {
             plan.site = Some(Site {
                 directory: "dist".to_owned(),
@@ -124,15 +141,6 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     if plan.site.is_some() {
         plan.run = None;
     }
-
-    let is_named = mentions(source.procfile.as_deref().unwrap_or_default(), PROGRAMS);
-    let runs = if source.procfile.is_some() {
-        is_named
-    } else {
-        plan.run.is_some()
-    };
-    let has_work = !plan.installs.is_empty() || plan.build.is_some() || !plan.dependencies.is_empty();
-    Ok((runs || has_work).then_some(plan))
 }
 
 fn start_command(source: &Source<'_>, package: &Package) -> Option<String> {

@@ -40,6 +40,7 @@ pub(super) struct Dependencies {
     pub(super) is_empty: bool,
     /// Whether the project itself still has to be installed after its dependencies.
     pub(super) is_package: bool,
+    pub(super) is_workspace: bool,
 }
 
 impl Dependencies {
@@ -87,6 +88,7 @@ impl Dependencies {
         // Without dependencies, only a `src` layout or scripts make an installation necessary.
         let needs_project = source.exists("src") || project["project"]["scripts"].is_object();
         let is_workspace = project["tool"]["uv"]["workspace"].is_object();
+        found.is_workspace = is_workspace;
         found.is_empty = found.names.is_empty() && !is_dynamic && !needs_project && !is_workspace;
         let local = regex(r#"(?m)[{,]\s*path\s*=|file:|^type = "(directory|file)""#);
         if is_workspace || files.iter().any(|file| local.is_match(&source.text(&[file]))) {
@@ -103,6 +105,7 @@ impl Dependencies {
             inputs,
             is_empty: true,
             is_package: false,
+            is_workspace: false,
         }
     }
 

@@ -1,11 +1,12 @@
 //! Python: the version and the installation into `.venv`.
 
+pub(crate) mod conda;
 mod dependencies;
 mod server;
 
 use crate::plan::Plan;
 use crate::shell::{print, words};
-use crate::source::{Source, regex, string};
+use crate::source::{Source, items, keys, regex, string};
 use crate::{DetectError, Language, Requirement};
 use dependencies::{Dependencies, Manager};
 use serde_json::Value;
@@ -29,6 +30,7 @@ pub(crate) const PROGRAMS: &[&str] = &[
     "pipenv",
 ];
 
+const PIP: &str = ".venv/bin/python -m pip install --progress-bar off";
 const FUNCTIONS: &str = include_str!("../scripts/python.sh");
 const RELOCATE: &str = include_str!("../scripts/relocate.py");
 
@@ -41,6 +43,9 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     let pipfile = source.toml("Pipfile")?.unwrap_or_default();
     let mut plan = Plan::new(requirement(source, &project, &pipfile));
     let Some(dependencies) = Dependencies::find(source, &project, &pipfile) else {
+        if conda::configure(source, &mut plan) {
+            return Ok(Some(plan));
+        }
         let script = source
             .first(&["main.py", "app.py"])
             .filter(|_| source.procfile.is_none());
@@ -54,7 +59,10 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     plan.dependencies.clone_from(&dependencies.names);
     plan.path.push(".venv/bin");
     plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
-    let server = server::configure(source, &mut plan);
+    let mut server = server::configure(source, &mut plan);
+    if plan.run.is_none() && !source.has_command && dependencies.manager == Manager::Uv {
+        server = configure_member(source, &project, &mut plan);
+    }
     if source.exists(".venv") && source.procfile_contains(".venv/") {
         plan.notes
             .push("The Procfile uses the committed .venv, so no Python packages are installed.".to_owned());
@@ -62,6 +70,70 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
         install(source, &mut plan, &dependencies, server);
     }
     Ok(Some(plan))
+}
+
+/// Starts the only app of a uv workspace. Returns the server package to install, if any.
+fn configure_member(source: &Source<'_>, project: &Value, plan: &mut Plan) -> Option<&'static str> {
+    let workspace = &project["tool"]["uv"]["workspace"];
+    let excluded = items(&workspace["exclude"])
+        .filter_map(string)
+        .map(|it| format!("!{it}"));
+    let patterns = Vec::from_iter(items(&workspace["members"]).filter_map(string).chain(excluded));
+    let apps = source
+        .members(&patterns, "pyproject.toml")
+        .into_iter()
+        .filter_map(|tree| {
+            let member = Source::new(&tree);
+            let mut found = Plan::new(plan.requirement.clone());
+            found.dependencies =
+                Dependencies::find(&member, &member.toml("pyproject.toml").ok()??, &Value::Null)?.names;
+            let server = server::configure(&member, &mut found);
+            found.is_server.then_some((tree.directory, (found, server)))
+        });
+    let apps = apps.collect();
+    let (directory, (member, server)) = plan.only_member(apps)?;
+    plan.adopt_member(&directory, member);
+    server
+}
+
+/// Installs these packages, and what the tree lists for its documentation.
+pub(crate) fn for_documentation(source: &Source<'_>, packages: &[&str]) -> Result<Plan, DetectError> {
+    let project = source.toml("pyproject.toml")?.unwrap_or_default();
+    let mut plan = Plan::new(requirement(source, &project, &Value::Null));
+    plan.path.push(".venv/bin");
+    plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
+    let mut arguments = Vec::new();
+    let files = [
+        "docs/requirements.txt",
+        "doc/requirements.txt",
+        "requirements-docs.txt",
+        "requirements/docs.txt",
+        "requirements.txt",
+    ];
+    if let Some(file) = source.first(&files) {
+        arguments.extend(["-r".to_owned(), file.to_owned()]);
+    }
+    arguments.push("--".to_owned());
+    for groups in [
+        &project["dependency-groups"],
+        &project["project"]["optional-dependencies"],
+    ] {
+        for name in keys(groups).filter(|name| matches!(*name, "doc" | "docs")) {
+            arguments.extend(items(&groups[name]).filter_map(string));
+        }
+    }
+    arguments.extend(items(&project["project"]["dependencies"]).filter_map(string));
+    let mut script = format!(
+        "rm -rf .venv\npython3 -m venv .venv\n{PIP} {} {}",
+        words(arguments),
+        words(packages)
+    );
+    // An API reference imports the project.
+    if project["build-system"].is_object() || source.exists("setup.py") {
+        script += &format!("\n{PIP} . || echo 'Warning: cannot install the project itself as a package'");
+    }
+    plan.install(source, "pip", &[&script], Vec::new(), &[".venv"]);
+    Ok(plan)
 }
 
 fn requirement(source: &Source<'_>, project: &Value, pipfile: &Value) -> Requirement {
@@ -129,15 +201,19 @@ fn install(source: &Source<'_>, plan: &mut Plan, dependencies: &Dependencies, se
         plan.install(source, "venv", &[script], inputs, &[".venv"]);
         return;
     }
-    let pip = ".venv/bin/python -m pip install --progress-bar off";
-    let uv = "with_uv sync --frozen --no-dev --compile-bytecode";
+    let scope = if dependencies.is_workspace {
+        " --all-packages"
+    } else {
+        ""
+    };
+    let uv = format!("with_uv sync --frozen --no-dev --compile-bytecode{scope}");
     let poetry = "with_tool poetry install --no-interaction";
     let create = "\"$python\" -m venv .venv";
     let (packages, project) = match &dependencies.manager {
-        Manager::Requirements => (format!("{create}\n{pip} -r requirements.txt"), String::new()),
+        Manager::Requirements => (format!("{create}\n{PIP} -r requirements.txt"), String::new()),
         Manager::Pip(arguments) => (
-            format!("{create}\n{pip} {}", words(arguments)),
-            format!("{pip} --no-deps -e ."),
+            format!("{create}\n{PIP} {}", words(arguments)),
+            format!("{PIP} --no-deps -e ."),
         ),
         Manager::Uv => (format!("{uv} --no-install-project"), format!("{uv} --inexact")),
         Manager::Poetry => (
@@ -155,7 +231,7 @@ fn install(source: &Source<'_>, plan: &mut Plan, dependencies: &Dependencies, se
     let server = match (server, &dependencies.manager) {
         (None, _) => String::new(),
         (Some(server), Manager::Uv) => format!("with_uv pip install --python .venv/bin/python {server}"),
-        (Some(server), _) => format!("{pip} {server}"),
+        (Some(server), _) => format!("{PIP} {server}"),
     };
     let file = if dependencies.manager == Manager::Requirements {
         "requirements.txt"

@@ -1,6 +1,7 @@
 //! Tests of the public interface, on trees in memory.
 
 mod languages;
+mod layouts;
 mod rules;
 mod script;
 
