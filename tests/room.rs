@@ -2,6 +2,8 @@
 //! for writes again, without anybody's help. On a real small file system: a tmpfs in a mount namespace of its own.
 
 use crate::objects;
+use crate::pushes::Clone;
+use crate::running::told;
 use crate::support::{Cluster, ONWARD, eventually, signal};
 use nix::sys::signal::Signal;
 use std::os::unix::fs::MetadataExt;
@@ -297,4 +299,32 @@ fn writes_to_the_log_and_the_database_wait_for_space() {
             );
         }
     }
+}
+
+#[test]
+fn an_app_with_secrets_can_run_a_command_while_the_server_accepts_only_deletes() {
+    let cluster = Cluster::start_with_keys(1);
+    let source = Clone::new();
+    told(
+        &cluster,
+        &format!("secret put key --file {}", cluster.file("key", "sesame")),
+    );
+    told(&cluster, "app set shop --archive shop --secret KEY=key");
+    told(
+        &cluster,
+        &format!("deploy shop --from {}", source.path().display()),
+    );
+    cluster.kill(1);
+    let file = cluster.node(1).dir.join("onward.toml");
+    let text = std::fs::read_to_string(&file).expect("a configuration");
+    let mut table: toml::Table = text.parse().expect("TOML");
+    table.insert("disk".to_owned(), toml::toml!(reserve_mib = 1_000_000_000).into());
+    std::fs::write(&file, table.to_string()).expect("writable");
+    let _server = cluster.revive(1);
+    eventually("writes are refused", || {
+        String::from_utf8_lossy(&cluster.cli(&["kv", "put", "a", "b"]).stderr).contains("nearly full")
+    });
+    eventually("the command runs", || {
+        cluster.cli(&["run", "shop", "--", "printenv", "KEY"]).stdout == b"sesame\n"
+    });
 }

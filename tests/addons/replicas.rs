@@ -407,6 +407,47 @@ fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
 
 #[test]
 #[ignore = "takes minutes: make nightly"]
+fn a_default_restore_does_not_skip_the_archive_when_most_agents_fail_together() {
+    let cluster = start(1, 4, &[]);
+    let members = create(&cluster, "");
+    told(&cluster, "addon backup shop postgres");
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    let flushed_at = told(&cluster, &format!("exec {} -- ./hook flush", members[0].name));
+    let flushed_at: i64 = flushed_at.trim().parse().expect("a time");
+    eventually("the row is archived", || {
+        let listed = json(&cluster, "addon list shop");
+        let until = listed["addons"][0]["recoverable"]["until"]
+            .as_str()
+            .unwrap_or_default();
+        chrono::DateTime::parse_from_rfc3339(until).is_ok_and(|it| it.timestamp_millis() >= flushed_at)
+    });
+    send(
+        &Vec::from_iter(members.iter().flat_map(|it| machine(&cluster, it))),
+        Signal::SIGKILL,
+    );
+    eventually_within(PATIENCE, "no member reports", || {
+        with_role(&cluster, "unknown").len() == 3
+    });
+    let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "--yes"]);
+    assert!(refusal.contains("does not count as lost"), "{refusal}");
+    told(&cluster, "settings set apps.lost_agents_max_percent=100");
+    told(&cluster, "addon restore shop postgres --yes");
+    eventually("the row is back", || {
+        let query = [
+            "addon",
+            "shell",
+            "shop",
+            "postgres",
+            "--",
+            "-XAtc",
+            "SELECT count(*) FROM orders",
+        ];
+        cluster.cli(&query).stdout == b"1\n"
+    });
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
 fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     let cluster = start(3, 0, &[]);
     let clone = Clone::new();

@@ -98,21 +98,3 @@ fn a_writer_is_stopped_before_space_or_inodes_run_out() {
         });
     }
 }
-
-#[test]
-fn an_app_with_secrets_can_delete_files_while_the_server_accepts_only_deletes() {
-    let mut site = site_with(&["red"]);
-    site.restart_with(|text| {
-        let mut table: toml::Table = text.parse().expect("TOML");
-        table.insert("disk".to_owned(), toml::toml!(reserve_mib = 1_000_000_000).into());
-        table.to_string()
-    });
-    eventually("writes are refused", || {
-        !run(&mut site.cli(&words("kv put a b")), "").status.success()
-    });
-    let script = "rm $DATA_DIR/key && echo $KEY";
-    assert!(
-        site.ok(&["run", "red-app", "--", "sh", "-c", script], "")
-            .contains("red-secret")
-    );
-}

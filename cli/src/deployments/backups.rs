@@ -8,9 +8,11 @@ use onward_api_client::client::Consistency;
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::{self, Backups, Import, RestoreStep};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How long one step lasts before the command says what may be holding it up.
+const HINT_AFTER: Duration = Duration::from_secs(30);
 
 /// The app whose data are meant.
 #[derive(Debug, Args)]
@@ -57,7 +59,7 @@ pub struct RestoreOptions {
     pub(super) node: Option<u64>,
     /// Return to the data from before the last restore, or cancel the restore in progress
     #[arg(long, conflicts_with_all = ["backup", "node"])]
-    undo: bool,
+    pub(super) undo: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     pub(super) yes: bool,
@@ -282,7 +284,9 @@ pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Re
     if let Some(path) = path {
         return single_file::restore(session, &app, options.backup, &path, options.yes).await;
     }
-    super::addons::warn_of_members(session, &app).await;
+    if !options.undo {
+        super::addons::warn_of_members(session, &app).await;
+    }
     match (file, from) {
         (Some(file), _) => restore_file(session, &app, &file, options).await,
         (None, Some(from)) if from != app => restore_other(session, &app, from, options).await,
@@ -500,6 +504,7 @@ pub(super) async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Re
         .clone()
         .with_consistency(Consistency::AtLeast(asked));
     let mut said = None;
+    let mut hint_at = None;
     loop {
         let found = client.app_backups(app).await?;
         let Some(step) = step(&found.value) else {
@@ -508,6 +513,9 @@ pub(super) async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Re
         if said.as_ref() != Some(&step) {
             session.output.message(&format!("{app}: {step}"));
             said = Some(step);
+            hint_at = Some(Instant::now() + HINT_AFTER);
+        } else if hint_at.take_if(|at| *at < Instant::now()).is_some() {
+            session.output.message("still waiting; if a node is down, this continues once it returns or counts as lost: see `onward alarm list`");
         }
         if found
             .value

@@ -52,7 +52,7 @@ pub(super) async fn restore(
     session
         .output
         .message(&format!("{target} runs as app {}", printable(&source)));
-    if into.is_none() {
+    if into.is_none() && !options.undo {
         super::warn_of_members(session, &source).await;
     }
     let Some(Point(to)) = to else {
@@ -136,13 +136,18 @@ async fn wait_until_observed(session: &mut Session<'_>, target: &Target, service
     let started = Instant::now();
     let mut is_announced = false;
     while started.elapsed() < START_TIMEOUT {
-        let health = target.get(&session.client).await?.health;
+        let addon = target.get(&session.client).await?;
         let listed = session.client.app_backups(service).await?.value;
-        let seems_up = matches!(health.as_deref(), Some("healthy" | "degraded" | "starting"));
+        let is_settled = match addon.health.as_deref() {
+            Some("healthy" | "degraded" | "starting") => false,
+            // Members stop reporting before their nodes count as lost.
+            Some("down") => !super::members::is_replicated(&addon),
+            _ => true,
+        };
         let probe = tokio::time::timeout(PROBE_TIMEOUT, replica::run(session, service, &["true"], None));
         if listed.recoverable.is_empty()
             || listed.default_time.is_some()
-            || !seems_up
+            || is_settled
             || matches!(probe.await, Ok(Ok(_)))
         {
             return Ok(());
@@ -155,7 +160,7 @@ async fn wait_until_observed(session: &mut Session<'_>, target: &Target, service
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Err(Failure::Refused(format!(
-        "{target} does not respond; pass `--to latest` to recover all archived writes, or specify a backup number; nothing was changed"
+        "{target} does not respond, and its node does not count as lost (see `onward alarm list`); pass `--to latest` to recover all archived writes, or specify a backup number; nothing was changed"
     )))
 }
 
