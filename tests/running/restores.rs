@@ -162,10 +162,9 @@ impl<'a> Subject<'a> {
                     }
                     Some(_) => &["tuesday"],
                 };
-                // Each fault may crash the app, so its restart backoff grows to five minutes.
                 let mut word = String::new();
                 eventually_within(
-                    Duration::from_secs(360),
+                    Duration::from_secs(60),
                     &format!("it runs after backup {backup}, {step}"),
                     || {
                         word = (self.read)(self.cluster);
