@@ -110,7 +110,7 @@ fn a_discovered_machine_is_installed_from_the_console_and_not_wiped_with_its_dat
         assert_eq!(report(&cluster, "second", &json!(step)), "");
     }
     assert_eq!(phase(&cluster), "joining");
-    let _agent = cluster.add_agent(&cluster.agent_dir("agent"), job["join_token"].as_str().unwrap());
+    let (node, _agent) = cluster.add_agent(&cluster.agent_dir("agent"), job["join_token"].as_str().unwrap());
     browser.shows("install: done");
     assert!(boot(&cluster, OWN, "S1").contains("Booting from the disk"));
     drop(browser);
@@ -130,6 +130,14 @@ fn a_discovered_machine_is_installed_from_the_console_and_not_wiped_with_its_dat
     waits_for("the deleted app `web`");
     told(&cluster, "machine task cancel S1");
     assert_eq!(json(&cluster, "machine get S1")["state"], "healthy");
+
+    told(&cluster, "machine retire S1 --yes");
+    eventually("the retirement is held", || {
+        cluster
+            .ok(&words("alarm list"))
+            .contains("only data of the deleted app `web`")
+    });
+    assert!(told(&cluster, &format!("node remove {node} --yes")).contains("only data of these deleted apps"));
 }
 
 #[test]
@@ -161,6 +169,9 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
     assert_eq!(phase(&cluster), "armed");
     assert!(boot(&cluster, OWN, "S1").contains("ERASE"));
 
+    assert!(boot(&cluster, OWN, "S2").contains("in conflict"));
+    assert!(request(&cluster, OWN, "report/S1?wiped", Some(Value::Null)).contains("in conflict"));
+    told(&cluster, "machine resolve S1");
     for path in [
         "report/S1?wiped=failed",
         "report/S1?failed=frozen",
@@ -170,6 +181,17 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
         request(&cluster, OWN, path, Some(Value::Null));
     }
     assert_eq!(phase(&cluster), "failed");
+    let other_task = format!("{}/v1/machines/S1/task/retry?task=1", cluster.nodes[0].http);
+    assert_eq!(
+        http_builder()
+            .build()
+            .unwrap()
+            .post(other_task)
+            .send()
+            .unwrap()
+            .status(),
+        409
+    );
     assert!(!boot(&cluster, OWN, "S1").contains("ERASE"));
     told(&cluster, "machine task retry S1 --yes --no-wait");
     told(&cluster, "machine task cancel S1");

@@ -48,16 +48,6 @@ impl Workload {
     }
 }
 
-/// The data of a deleted app stays until someone deletes it too.
-pub(crate) fn deleted_app_on(view: &dyn View, node: NodeId) -> Result<Option<Name>, Fault> {
-    for (app, home) in data::list(view)? {
-        if home.node == node && apps::get(view, &app)?.is_none_or(|it| it.deleting) {
-            return Ok(Some(app));
-        }
-    }
-    Ok(None)
-}
-
 /// How long a drain may take before it raises an alarm.
 pub(crate) const DRAIN_ALARM_MS: u64 = 300_000;
 
@@ -158,17 +148,19 @@ fn retire(
         plan.commands.push(Command::Nodes(nodes::Command::Drain { node }));
         return Ok(());
     };
-    let Workload {
-        movable,
-        mut with_data,
-    } = Workload::of(view, node)?;
-    // Once the agent is removed, nothing would hold up a later wipe.
-    with_data.extend(deleted_app_on(view, node)?);
+    let Workload { movable, with_data } = Workload::of(view, node)?;
     if !with_data.is_empty() {
         plan.alarms.push(SiteAlarm::RetiringWithData {
             serial: serial.to_string(),
             node,
             apps: with_data,
+        });
+    } else if let Some(app) = data::deleted_apps_on(view, node)?.pop_first() {
+        // Once the agent is removed, nothing would hold up a later wipe.
+        plan.alarms.push(SiteAlarm::RetiringWithDeletedApp {
+            serial: serial.to_string(),
+            node,
+            app,
         });
     } else if movable.is_empty() || !agent.is_ready() {
         plan.commands.push(agents::removal(node));

@@ -1,11 +1,12 @@
 //! Moves the tasks of machines forward: drains a machine, restarts it from the network, and notices success and timeouts.
 
-use crate::agents::{DRAIN_ALARM_MS, Workload, deleted_app_on};
+use crate::agents::{DRAIN_ALARM_MS, Workload};
 use crate::reboots::may_restart;
 use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::deleted_apps_on;
 use onward_statemachine::deployments::nodes;
 use onward_statemachine::machines::power::{self, Action};
 use onward_statemachine::machines::provisioning::{self, Kind, Phase, Record, Report, Task};
@@ -186,7 +187,7 @@ impl Progress<'_> {
                     "waiting for {} to move to another node, or to be stopped",
                     listed(&movable)
                 )));
-            } else if erases && let Some(app) = deleted_app_on(self.view, node)? {
+            } else if erases && let Some(app) = deleted_apps_on(self.view, node)?.first() {
                 return Ok(self.note(format!("waiting, because the machine has the only data of the deleted app `{app}`; delete it (see `onward app data list {app}`), give it up with `onward node remove {node}`, or cancel the task")));
             } else if erases {
                 return Ok(Some(agents::removal(node)));

@@ -40,6 +40,13 @@ pub(crate) async fn report(
     let query = query.unwrap_or_default();
     let failed = query.split('&').find_map(|pair| pair.strip_prefix("failed="));
     let failed = failed.map(|why| crate::request::percent_decoded(why).unwrap_or_else(|| why.to_owned()));
+    let failed = failed.map(|why| {
+        if why.trim().is_empty() {
+            "no reason given".to_owned()
+        } else {
+            why
+        }
+    });
     let stage = if failed.is_some() {
         Stage::Failed
     } else {
@@ -93,9 +100,13 @@ async fn record_outcome(
             .await
             .map_err(Refusal::Read)?;
     }
-    let task = node
-        .reader
-        .read(|view| provisioning::get(view, &serial))
+    let record = node.reader.read(|view| provisioning::get(view, &serial));
+    // The report may come from the other machine, which has the same address.
+    if says_wiped && let Some(conflict) = record.blocking_conflict() {
+        let detail = conflict.detail.clone();
+        return Err(Refusal::Conflict { serial, detail });
+    }
+    let task = record
         .task
         .filter(|task| task.plan.image.is_none() && task.phase.is_open());
     let command = match (task, failure) {

@@ -147,7 +147,11 @@ async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> An
             moving: data.is_moving,
             failure: data.failure,
         });
-        Ok(NodeData { apps: apps.collect() })
+        let deleted = data::deleted_apps_on(view, NodeId(node))?;
+        Ok(NodeData {
+            apps: apps.collect(),
+            deleted_apps: deleted.into_iter().map(|app| app.0).collect(),
+        })
     });
     found.await?.answer()
 }

@@ -8,7 +8,7 @@ use crate::convert::Convert;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
-use crate::server::params::Read;
+use crate::server::params::{Read, query};
 use crate::server::problem::{NO_KEYS, NOT_FOUND, Problem, codes, not_proposed, refused};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::subjects::{AffectedObjects, Subject};
@@ -19,7 +19,7 @@ use adopt::{adopt, inspections};
 use onward_node::ProposeError;
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::machines::provisioning::{self, Command, Event, FEATURE_LEVEL, Request};
-use onward_statemachine::{Command as AnyCommand, Event as AnyEvent, Stop, system};
+use onward_statemachine::{Command as AnyCommand, Event as AnyEvent, Revision, Stop, system};
 use std::collections::BTreeSet;
 
 codes!(provisioning::Refusal {
@@ -56,7 +56,7 @@ endpoints! {
     /// Inspect, install, reinstall, rescue or wipe a machine
     MACHINE_TASK_CREATE => create, Named(Write, Machine), writes, body<TaskRequest>, done;
     /// Retry a machine's failed task on the same disks
-    MACHINE_TASK_RETRY => retry, Named(Write, Machine), writes, done;
+    MACHINE_TASK_RETRY => retry, Named(Write, Machine), writes, query<Confirmed>, done;
     /// Cancel a machine's task
     MACHINE_TASK_CANCEL => cancel, Named(Write, Machine), writes, done;
     /// End a machine's identity conflict
@@ -156,11 +156,29 @@ async fn create(
         .answer()
 }
 
-async fn retry(app: App, Path(serial): Path<String>, call: Call) -> Answer {
+query! {
+    Confirmed {
+        /// The ID of the failed task. If the machine has another task by now, the request is refused.
+        task: Option<u64>,
+    }
+}
+
+async fn retry(
+    app: App,
+    Path(serial): Path<String>,
+    call: Call,
+    Params(Confirmed { task }): Params<Confirmed>,
+) -> Answer {
     let serial = names::serial(&app, &serial).await?;
-    app.propose(call, AnyCommand::Provisioning(Command::Retry { serial }))
-        .await?
-        .answer()
+    app.propose(
+        call,
+        AnyCommand::Provisioning(Command::Retry {
+            serial,
+            task: task.map(Revision),
+        }),
+    )
+    .await?
+    .answer()
 }
 
 async fn cancel(app: App, Path(serial): Path<String>, call: Call) -> Answer {

@@ -53,7 +53,13 @@ impl DataOptions {
         yes: bool,
     ) -> Result {
         // The server checks again, so a caller who may not read the list can continue.
-        let apps = stranded(&session.client, node).await.unwrap_or_default();
+        let found = session.client.node_data(node).await;
+        let (apps, deleted) = found
+            .map(|it| (it.value.apps, it.value.deleted_apps))
+            .unwrap_or_default();
+        if !deleted.is_empty() {
+            session.output.message(&format!("warning: the only data of these deleted apps stays on node {node}, and no longer holds up a wipe of its machine: {}", printable(&deleted.join(", "))));
+        }
         let names = describe(&apps);
         if apps.is_empty() {
             session.output.confirm(action, yes)

@@ -147,10 +147,14 @@ async fn retry(session: &mut Session<'_>, Retry { serial, manner }: Retry) -> Re
             "the task of machine `{serial}` is still running; if the machine lost power, boot it from the network, and retry when the task has failed"
         )));
     }
-    if task.phase == "failed" {
-        request::confirm(session, std::slice::from_ref(&task), manner.yes)?;
+    if task.phase != "failed" {
+        return Err(Failure::Refused(format!(
+            "the {} task of machine `{serial}` is {}; only a failed task can be retried",
+            task.kind, task.phase
+        )));
     }
-    let done = session.client.machine_task_retry(&serial).await?;
+    request::confirm(session, std::slice::from_ref(&task), manner.yes)?;
+    let done = session.client.machine_task_retry(&serial, task.id).await?;
     if manner.no_wait {
         return session.output.done(&done, |_| {
             format!("the {} task of machine {serial} starts again", task.kind)

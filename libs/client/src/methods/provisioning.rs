@@ -32,8 +32,13 @@ impl Client {
     }
 
     /// Retries a failed task.
-    pub async fn machine_task_retry(&self, serial: &str) -> Done {
-        self.call(MACHINE_TASK_RETRY.with(&[&serial])?).await
+    pub async fn machine_task_retry(&self, serial: &str, task: u64) -> Done {
+        self.call(
+            MACHINE_TASK_RETRY
+                .with(&[&serial])?
+                .query("task", task.to_string()),
+        )
+        .await
     }
 
     /// Cancels a task.

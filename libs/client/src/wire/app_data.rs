@@ -211,6 +211,9 @@ pub struct DataCopy {
 pub struct NodeData {
     /// The apps that would lose their data if the node were taken out of service.
     pub apps: Vec<StrandedApp>,
+    /// The deleted apps whose data is still on the node. It cannot be moved.
+    #[serde(default)]
+    pub deleted_apps: Vec<String>,
 }
 
 /// An app whose data depends on a node.

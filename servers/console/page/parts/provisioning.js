@@ -90,7 +90,10 @@ function controls(task) {
       title: `Retry: ${task.serial}`,
       verb: "Retry",
       danger: true,
-      review: async () => ({ view: effect(task), apply: () => change("post", "/v1/machines/{serial}/task/retry", { serial }) }),
+      review: async () => ({
+        view: effect(task),
+        apply: () => change("post", "/v1/machines/{serial}/task/retry", { serial, task: task.id }),
+      }),
     });
   const cancel = () =>
     ask({

@@ -48,7 +48,8 @@ pub use failure::{Failure, LoadEnd, LoadOutcome, StartFailure};
 pub use load::{Imported, Load, LoadSource, LoadStep};
 pub use members::{member_ahead, nodes_of_other_members};
 pub use nodes::{
-    NodeRecord, StrandedData, apps_on, interruptions, is_external, needed_nodes, node_record, stranded,
+    NodeRecord, StrandedData, apps_on, deleted_apps_on, interruptions, is_external, needed_nodes,
+    node_record, stranded,
 };
 pub use retention::retained;
 pub use stored::{

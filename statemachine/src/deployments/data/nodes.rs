@@ -111,6 +111,17 @@ pub fn stranded(view: &dyn View, nodes: &BTreeSet<NodeId>) -> Result<Vec<Strande
     Ok(found)
 }
 
+/// The deleted apps whose data is still on a node. It cannot move, and stays until someone deletes it too.
+pub fn deleted_apps_on(view: &dyn View, node: NodeId) -> Result<BTreeSet<Name>, Fault> {
+    let mut found = BTreeSet::new();
+    for (app, home) in list(view)? {
+        if home.node == node && apps::get(view, &app)?.is_none_or(|it| it.deleting) {
+            found.insert(app);
+        }
+    }
+    Ok(found)
+}
+
 /// The commands that cancel what a restored state has in progress, and keep its apps waiting for their nodes.
 pub fn interruptions(view: &dyn View) -> Result<Vec<crate::Command>, Fault> {
     let mut names = BTreeSet::from_iter(list(view)?.into_iter().map(|(app, _)| app));

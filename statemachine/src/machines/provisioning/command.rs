@@ -17,6 +17,8 @@ pub enum Command {
     },
     Retry {
         serial: Serial,
+        /// The ID of the task that was confirmed. Another task is not retried.
+        task: Option<Revision>,
     },
     Cancel {
         serial: Serial,
@@ -113,7 +115,7 @@ impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, access::Kind, Objects<'_>)) {
         match self {
             Command::Request { serial, .. }
-            | Command::Retry { serial }
+            | Command::Retry { serial, .. }
             | Command::Cancel { serial }
             | Command::ResolveConflict { serial, .. }
             | Command::Identify { serial, .. } => {
@@ -198,7 +200,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             let task = request::task(view, ctx, &machine, &record, &request)?;
             Some(requested(view, machine, task)?)
         }
-        Command::Retry { serial } => Some(retry(view, ctx, serial)?),
+        Command::Retry { serial, task } => Some(retry(view, ctx, serial, task)?),
         Command::Cancel { serial } => {
             let (Machine { serial, .. }, record) = find(view, &serial)?;
             match record.task {
@@ -277,10 +279,18 @@ fn requested(view: &dyn View, machine: Machine, mut task: Task) -> Result<Event,
 }
 
 /// A retry keeps the confirmed disks, and takes the current image, which may be the fix.
-fn retry(view: &dyn View, ctx: &Context, serial: Serial) -> Result<Event, Stop<Refusal>> {
+fn retry(
+    view: &dyn View,
+    ctx: &Context,
+    serial: Serial,
+    id: Option<Revision>,
+) -> Result<Event, Stop<Refusal>> {
     let (machine, record) = find(view, &serial)?;
     check_identity(&serial, &record)?;
-    let Some(mut failed) = record.task.filter(|task| task.phase == Phase::Failed) else {
+    let Some(mut failed) = record
+        .task
+        .filter(|task| task.phase == Phase::Failed && id.is_none_or(|id| id == task.id))
+    else {
         return refuse(Refusal::Stale { serial });
     };
     if let Some(reason) = request::obstacle(view, &machine, failed.kind, &failed.plan)? {

@@ -39,7 +39,7 @@ pub(crate) fn follow_ups(view: &dyn View, command: &Any) -> Result<Vec<Any>, Fau
             commands.extend(retire_if_armed(view, serial, &request.reason)?);
         }
         Any::Provisioning(
-            Command::Retry { serial }
+            Command::Retry { serial, .. }
             | Command::Report {
                 serial,
                 report: Report::Drained,
