@@ -1,6 +1,7 @@
 //! Answers, and how they become messages.
 
 use crate::cache::Source;
+use crate::denials::Gap;
 use domain::base::iana::{Class, OptRcode, Rtype};
 use domain::base::message_builder::{AdditionalBuilder, MessageBuilder, PushError, StaticCompressor};
 use domain::base::rdata::{ComposeRecordData, RecordData};
@@ -35,6 +36,10 @@ impl Rrset {
 pub(crate) struct Resolution {
     /// The zone state that the answer is from, if known.
     pub(crate) source: Option<Source>,
+    /// Whether the zone has no records at the name, so that clients can make up any number of such names.
+    pub(crate) is_open_ended: bool,
+    /// For NXDOMAIN without an alias: the other names that the zone denies with the same records.
+    pub(crate) gap: Option<Box<Gap>>,
     pub(crate) code: OptRcode,
     pub(crate) is_authoritative: bool,
     /// Whether this server resolves for the client (RA).
@@ -52,6 +57,8 @@ impl Resolution {
     pub(crate) fn new(code: OptRcode) -> Self {
         Resolution {
             source: None,
+            is_open_ended: false,
+            gap: None,
             code,
             is_authoritative: false,
             is_resolved: false,

@@ -1,6 +1,7 @@
 //! What this cluster itself says of a name: by a view, a zone of the log, the zone of services and machines, or the plan.
 
 use crate::answer::{Notes, Resolution};
+use crate::cache::Source;
 use crate::config::Config;
 use crate::records::{self, Terms};
 use crate::reverse;
@@ -71,6 +72,23 @@ impl Authority {
         }
     }
 
+    /// Whether a client outside all views gets the answer for a name from this source alone.
+    pub(crate) fn is_answered_by(&self, source: &Source, name: &Name) -> bool {
+        let is_built_in = self.zone.contains(name) && source.zone.depth() <= self.zone.depth();
+        !is_built_in
+            && !self.is_hidden(name)
+            && !reverse::is_reverse(name)
+            && self.zone_index.is_innermost(source, name)
+    }
+
+    fn is_hidden(&self, name: &Name) -> bool {
+        name.out_of_view().is_some()
+            || self
+                .catalog
+                .as_ref()
+                .is_some_and(|catalog| name.is_within(catalog))
+    }
+
     /// The answer for a name; `None` for names of others.
     pub(crate) fn answer(&self, name: &Name, kind: u16, asker: &Asker, notes: Notes<'_>) -> Option<Own> {
         let signer = asker.wants_signatures.then(|| {
@@ -85,11 +103,7 @@ impl Authority {
             notes,
         };
         let of_view = name.out_of_view().map(|(view, _)| view);
-        let is_hidden = of_view.is_some()
-            || self
-                .catalog
-                .as_ref()
-                .is_some_and(|catalog| name.is_within(catalog));
+        let is_hidden = self.is_hidden(name);
         if is_hidden && !asker.is_trusted && (of_view.is_none() || of_view != asker.view.as_deref()) {
             notes.add(|| format!("only clients that may transfer zones (dns.transfers) can query {name}"));
             let (found, zone) = (Resolution::new(OptRcode::REFUSED), name.clone());

@@ -5,6 +5,7 @@
 
 use crate::responder::Transport;
 use foldhash::fast::RandomState;
+use onward_node::Reader;
 use onward_statemachine::dns::zones::{self, Name};
 use onward_statemachine::{Fault, Revision, View};
 use std::collections::HashMap;
@@ -21,6 +22,8 @@ const QUESTION_BYTES_MAX: usize = 255 + 4;
 const SHARDS: usize = 16;
 /// The most bytes in a shard; a full shard is cleared.
 const SHARD_BYTES_MAX: usize = 4 << 20;
+/// The same for answers that any made-up name gets. They have their own budget, so that they displace no others.
+const SHARD_OPEN_ENDED_BYTES_MAX: usize = 1 << 20;
 /// What an answer takes besides its own bytes: its place in a table, and at worst a group of its own.
 const ENTRY_BYTES: usize = 128;
 
@@ -35,8 +38,34 @@ pub(crate) struct Source {
 
 impl Source {
     /// Whether this source is still current in a view.
-    pub(crate) fn is_present(&self, view: &dyn View) -> Result<bool, Fault> {
+    fn is_present(&self, view: &dyn View) -> Result<bool, Fault> {
         Ok(zones::changed(view)? == self.zones && zones::modified(view, &self.zone)? == Some(self.modified))
+    }
+}
+
+/// Checks a source once for each applied revision.
+pub(crate) struct Validity {
+    pub(crate) source: Source,
+    checked: AtomicU64,
+}
+
+impl Validity {
+    pub(crate) fn new(source: Source) -> Self {
+        Validity {
+            source,
+            checked: AtomicU64::default(),
+        }
+    }
+
+    pub(crate) fn holds(&self, reader: &Arc<dyn Reader>) -> bool {
+        let applied = reader.stamp().applied.0;
+        if self.checked.load(Relaxed) != applied {
+            if !reader.read(|view| self.source.is_present(view)) {
+                return false;
+            }
+            self.checked.store(applied, Relaxed);
+        }
+        true
     }
 }
 
@@ -49,11 +78,29 @@ pub(crate) struct Question {
 
 /// The key's bytes besides the question: the flags, the transport, the class of the client, and four bytes of EDNS.
 const ABOUT_BYTES: usize = 4 + 4;
+pub(crate) type About = [u8; ABOUT_BYTES];
 const KEY_BYTES_MAX: usize = ABOUT_BYTES + QUESTION_BYTES_MAX;
 
 impl Question {
     fn as_slice(&self) -> &[u8] {
         &self.bytes[..self.length]
+    }
+
+    pub(crate) fn about(&self) -> About {
+        std::array::from_fn(|index| self.bytes[index])
+    }
+
+    /// The question section of the message.
+    pub(crate) fn section(&self) -> &[u8] {
+        &self.bytes[ABOUT_BYTES..self.length]
+    }
+
+    /// The name and type, if the class is `IN`.
+    pub(crate) fn name_and_kind(&self) -> Option<(Name, u16)> {
+        let [name @ .., high, low, 0, 1] = self.section() else {
+            return None;
+        };
+        Some((Name::from_wire(name)?, u16::from_be_bytes([*high, *low])))
     }
 
     /// Parses an ordinary query and its EDNS options; `None` for any other query, which is not an error.
@@ -100,11 +147,9 @@ impl Question {
 
 /// What the answers of one zone and type share.
 struct Group {
-    source: Source,
+    validity: Validity,
     /// Counts their queries.
     count: Arc<AtomicU64>,
-    /// The last revision at which the source was known to be current.
-    checked: AtomicU64,
 }
 
 /// An answer in one allocation: the key's bytes besides the question, and the message, which has the question.
@@ -123,13 +168,19 @@ impl Entry {
 }
 
 #[derive(Default)]
-struct Shard {
+struct Part {
     /// By the hash of their keys; of two with one hash, the later stays.
     entries: HashMap<u64, Entry, RandomState>,
     /// The latest group of each counter, by its address.
     groups: HashMap<usize, Arc<Group>, RandomState>,
     /// What was put in, whether it was replaced since or not.
     bytes: usize,
+}
+
+#[derive(Default)]
+struct Shard {
+    bounded: Part,
+    open_ended: Part,
 }
 
 #[derive(Default)]
@@ -145,52 +196,56 @@ impl Cache {
         (hash, shard.unwrap_or_else(PoisonError::into_inner))
     }
 
-    /// The cached answer to a query, if its source `is_present`; that is checked once per `applied` revision.
-    pub(crate) fn get(
-        &self,
-        question: &Question,
-        query: &[u8],
-        applied: impl FnOnce() -> Revision,
-        is_present: impl FnOnce(&Source) -> bool,
-    ) -> Option<Vec<u8>> {
+    /// The cached answer to a query, without its ID.
+    pub(crate) fn get(&self, question: &Question, reader: &Arc<dyn Reader>) -> Option<Vec<u8>> {
         let (hash, shard) = self.shard(question);
-        let entry = shard.entries.get(&hash)?;
-        let (mut answer, group) = (entry.answer(question)?.to_vec(), Arc::clone(&entry.group));
+        let entry = shard
+            .bounded
+            .entries
+            .get(&hash)
+            .or_else(|| shard.open_ended.entries.get(&hash))?;
+        let (answer, group) = (entry.answer(question)?.to_vec(), Arc::clone(&entry.group));
         drop(shard);
-        let applied = applied();
-        if group.checked.load(Relaxed) != applied.0 {
-            if !is_present(&group.source) {
-                return None;
-            }
-            group.checked.store(applied.0, Relaxed);
+        if !group.validity.holds(reader) {
+            return None;
         }
         group.count.fetch_add(1, Relaxed);
-        answer.get_mut(..2)?.copy_from_slice(query.get(..2)?);
         Some(answer)
     }
 
-    pub(crate) fn put(&self, question: &Question, source: Source, count: Arc<AtomicU64>, answer: &[u8]) {
-        let bytes = [&question.as_slice()[..ABOUT_BYTES], answer].concat().into();
+    pub(crate) fn put(
+        &self,
+        question: &Question,
+        source: Source,
+        count: Arc<AtomicU64>,
+        answer: &[u8],
+        is_open_ended: bool,
+    ) {
+        let bytes = [&question.about(), answer].concat().into();
         let (hash, mut shard) = self.shard(question);
-        if shard.bytes >= SHARD_BYTES_MAX {
-            *shard = Shard::default();
+        let (part, bytes_max) = if is_open_ended {
+            shard.bounded.entries.remove(&hash);
+            (&mut shard.open_ended, SHARD_OPEN_ENDED_BYTES_MAX)
+        } else {
+            (&mut shard.bounded, SHARD_BYTES_MAX)
+        };
+        if part.bytes >= bytes_max {
+            *part = Part::default();
         }
-        shard.bytes += answer.len() + ENTRY_BYTES;
+        part.bytes += answer.len() + ENTRY_BYTES;
         let address = Arc::as_ptr(&count).addr();
-        let group = match shard.groups.get(&address) {
-            Some(group) if group.source == source => Arc::clone(group),
+        let group = match part.groups.get(&address) {
+            Some(group) if group.validity.source == source => Arc::clone(group),
             _ => {
-                let checked = AtomicU64::default();
                 let group = Arc::new(Group {
-                    source,
+                    validity: Validity::new(source),
                     count,
-                    checked,
                 });
-                shard.groups.insert(address, Arc::clone(&group));
+                part.groups.insert(address, Arc::clone(&group));
                 group
             }
         };
-        shard.entries.insert(hash, Entry { bytes, group });
+        part.entries.insert(hash, Entry { bytes, group });
     }
 }
 

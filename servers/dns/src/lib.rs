@@ -27,6 +27,7 @@ pub mod client;
 mod config;
 mod cookies;
 mod datagrams;
+mod denials;
 mod limits;
 mod lookup;
 mod notifications;

@@ -3,6 +3,7 @@
 
 use crate::answer::{Notes, Resolution, Rrset};
 use crate::authority::{Asker, Authority, Own};
+use crate::cache::Source;
 use crate::config::Config;
 use crate::records::{ALIASES_MAX, ANY, target_of};
 use crate::resolve::{Question, Resolver};
@@ -81,6 +82,8 @@ impl Chain {
             }
             step.is_authoritative = before.is_authoritative && !step.is_resolved;
             step.is_authentic &= before.is_authentic;
+            step.is_open_ended = before.is_open_ended;
+            step.gap = None;
             step.source = step
                 .source
                 .filter(|source| before.source.as_ref() == Some(source));
@@ -161,6 +164,13 @@ impl Lookup {
             resolves: wants_recursion && self.resolves_for(client),
             ..Asker::default()
         }
+    }
+
+    /// Whether [`Lookup::walk`] would take its answer from this source alone.
+    pub(crate) fn is_answered_by(&self, source: &Source, name: &Name, client: Option<IpAddr>) -> bool {
+        self.view_of(client).is_none()
+            && self.resolver.suffix(name).map_or(0, Name::depth) <= source.zone.depth()
+            && self.authority.is_answered_by(source, name)
     }
 
     /// Answers as far as the cluster itself can; `None` once the answer is whole.

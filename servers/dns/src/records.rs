@@ -2,6 +2,7 @@
 
 use crate::answer::{Notes, Resolution, Rrset, one};
 use crate::cache::Source;
+use crate::denials::Gap;
 use crate::proofs::{Prover, negative_ttl};
 use crate::signer::{Signer, apex};
 use crate::zone_index::Apex;
@@ -122,7 +123,9 @@ impl Question<'_> {
         found.is_authoritative = true;
         let mut seen = BTreeSet::new();
         while name.is_within(self.origin) && seen.len() < self.aliases_max && seen.insert(name.clone()) {
-            name = match self.descend(&name)? {
+            let end = self.descend(&name)?;
+            found.is_open_ended |= !matches!(end, End::Sets(_, None) | End::Empty(None));
+            name = match end {
                 End::Sets(sets, encloser) => {
                     self.notes.add(|| match &encloser {
                         Some(encloser) => {
@@ -146,6 +149,9 @@ impl Question<'_> {
                         .add(|| format!("neither {name} nor the wildcard *.{encloser} exists"));
                     found.code = OptRcode::NXDOMAIN;
                     self.nothing(&name, Some(&encloser), &mut found)?;
+                    if found.answers.is_empty() {
+                        found.gap = self.gap(&name, encloser)?.map(Box::new);
+                    }
                     return Ok(found);
                 }
                 End::Referral(cut, sets) => {
@@ -178,6 +184,35 @@ impl Question<'_> {
             };
         }
         Ok(found)
+    }
+
+    /// The gap around a name that does not exist.
+    fn gap(&self, name: &Name, encloser: Name) -> Result<Option<Gap>, Fault> {
+        let child = next_closer(name, &encloser);
+        let is_hashed = self.prover.as_ref().is_some_and(Prover::is_hashed);
+        let (after, before) = if is_hashed {
+            // Another signer's hashes may skip names that exist (opt-out).
+            if self.zone.signing.is_none() {
+                return Ok(None);
+            }
+            let hash = zones::hash(&child);
+            let previous = zones::hashed(self.view, &self.content, &hash)?.map(|(previous, _)| previous);
+            let next = zones::next_hash(self.view, &self.content, &hash)?;
+            // Both wrap around at the ends.
+            (previous.filter(|it| *it < hash), next.filter(|it| *it > hash))
+        } else {
+            let label = |name: Name| Some(name.inside(&encloser)?.labels().next()?.to_vec());
+            (
+                label(zones::before(self.view, &self.content, &child)?),
+                label(zones::after(self.view, &self.content, &child, &Sets::new())?),
+            )
+        };
+        Ok(Some(Gap {
+            encloser,
+            is_hashed,
+            after: after.unwrap_or_default(),
+            before,
+        }))
     }
 
     /// Walks from the zone's apex down to a name.

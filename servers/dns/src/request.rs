@@ -60,7 +60,7 @@ impl Request {
         Some(class)
     }
 
-    fn form(&self) -> Form {
+    pub(crate) fn form(&self) -> Form {
         let is_udp = self.transport == Transport::Udp;
         let size = self.edns.map_or(PLAIN_BYTES_MAX, |(size, _)| size);
         let limit = match is_udp {

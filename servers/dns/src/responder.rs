@@ -2,9 +2,10 @@
 
 use crate::answer::Resolution;
 use crate::authority::{Asker, Authority};
-use crate::cache::{Cache, Question, Source};
+use crate::cache::{Cache, Question};
 use crate::config::Config;
 use crate::cookies::{self, Cookies};
+use crate::denials::Denials;
 use crate::limits::{Limits, Verdict};
 use crate::lookup::{Chain, Lookup};
 use crate::notifications::Notifications;
@@ -67,6 +68,7 @@ pub(crate) struct Responder {
     /// The clients that may transfer zones.
     transfers: Networks,
     cache: Cache,
+    denials: Denials,
     signer: Arc<Signer>,
     pub(crate) keys: Keys,
     cookies: Cookies,
@@ -94,6 +96,7 @@ impl Responder {
             networks: config.networks.clone(),
             transfers: config.transfers.clone(),
             cache: Cache::default(),
+            denials: Denials::default(),
             notifications: Arc::default(),
             signer,
             keys,
@@ -132,9 +135,10 @@ impl Responder {
             Question::read(query, transport, self.lookup.class_of(ends.client)).filter(|_| self.allows(ends));
         let usual = usual.and_then(|(question, options)| Some((question, cookies::read(options).ok()?)));
         let known = usual.as_ref().and_then(|(question, _)| {
-            let applied = || self.context.reader.stamp().applied;
-            let is_present = |source: &Source| self.context.reader.read(|view| source.is_present(view));
-            self.cache.get(question, query, applied, is_present)
+            let cached = self.cache.get(question, &self.context.reader);
+            let mut answer = cached.or_else(|| self.cached_denial(question, ends.client))?;
+            answer[..2].copy_from_slice(&query[..2]);
+            Some(answer)
         });
         let mut answer = match known {
             Some(answer) => answer,
@@ -161,6 +165,20 @@ impl Responder {
         }
         self.tally.count(transport, ends, &answer, now);
         Reply::Now(answer)
+    }
+
+    pub(crate) fn cached_denial(&self, question: &Question, client: Option<IpAddr>) -> Option<Vec<u8>> {
+        let (name, kind) = question.name_and_kind().filter(|(_, kind)| !is_transfer(*kind))?;
+        let (answer, validity) = self.denials.get(question, &name)?;
+        if !self.lookup.is_answered_by(&validity.source, &name, client)
+            || !validity.holds(&self.context.reader)
+        {
+            return None;
+        }
+        self.tally
+            .of(&validity.source.zone, kind)
+            .fetch_add(1, Ordering::Relaxed);
+        Some(answer)
     }
 
     fn allows(&self, ends: Ends) -> bool {
@@ -208,7 +226,7 @@ impl Responder {
     }
 
     fn query(self: &Arc<Self>, mut request: Request) -> Option<Reply> {
-        if matches!(Rtype::from_int(request.kind), Rtype::AXFR | Rtype::IXFR) {
+        if is_transfer(request.kind) {
             return self.transfer(request);
         }
         if !self.allows(request.ends) && request.sequence.is_none() {
@@ -236,7 +254,15 @@ impl Responder {
                 && let Some((question, _)) =
                     Question::read(request.message.as_slice(), request.transport, class)
             {
-                self.cache.put(&question, source, count, answer);
+                if let Some(gap) = chain.found.gap
+                    && self.lookup.is_answered_by(&source, &request.name, client)
+                {
+                    let form = request.form();
+                    self.denials
+                        .put(&question, source.clone(), *gap, answer, form.limit - form.reserve);
+                }
+                self.cache
+                    .put(&question, source, count, answer, chain.found.is_open_ended);
             }
             return reply;
         };
@@ -348,6 +374,10 @@ impl Responder {
             }
         })))
     }
+}
+
+fn is_transfer(kind: u16) -> bool {
+    matches!(Rtype::from_int(kind), Rtype::AXFR | Rtype::IXFR)
 }
 
 /// The rate-limiting key of an answer: its code and, if it has records, its question.

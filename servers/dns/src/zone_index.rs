@@ -1,5 +1,6 @@
 //! A cache of the apexes of all zones at one revision; every lookup starts here.
 
+use crate::cache::Source;
 use onward_statemachine::dns::zones::{self, Name, Node, Sets, Zone, kind};
 use onward_statemachine::{Fault, Revision, View, every, system};
 use std::collections::{HashMap, HashSet};
@@ -54,6 +55,13 @@ impl ZoneIndex {
         let mut zone_index = known.zone_index.write().unwrap_or_else(PoisonError::into_inner);
         zone_index.insert(zone, Arc::clone(&top));
         Ok(Some(top))
+    }
+
+    /// Whether it is known that no zone below the source's has the name.
+    pub(crate) fn is_innermost(&self, source: &Source, name: &Name) -> bool {
+        let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let mut below = source.zone.depth() + 1..=name.depth();
+        known.changed == source.zones && !below.any(|depth| known.names.contains(&name.up_to(depth)))
     }
 
     fn known(&self, view: &dyn View) -> Result<Arc<IndexSnapshot>, Fault> {

@@ -1,6 +1,7 @@
 //! Answers as `dig` sees them over real sockets; raw messages are in [`raw`].
 
 mod connections;
+mod denials;
 mod history;
 mod raw;
 

@@ -28,7 +28,7 @@ fn responder_over(context: NodeContext) -> Arc<Responder> {
 }
 
 /// The one answer that comes at once.
-fn respond(responder: &Arc<Responder>, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
+pub(super) fn respond(responder: &Arc<Responder>, query: &[u8], transport: Transport) -> Option<Vec<u8>> {
     match responder.respond(query, transport, Ends::default()) {
         Reply::None => None,
         Reply::Now(answer) => Some(answer),
