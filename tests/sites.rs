@@ -20,13 +20,27 @@ fn write_site(folder: &Path, text: &str) {
     let _ = std::os::unix::fs::symlink("/etc/hostname", folder.join("leak.txt"));
 }
 
+/// Sends the request twice, because the second response may come from memory.
 fn ask(http: &Client, node: &Node, path: &str, headers: &[(HeaderName, &str)]) -> Response {
     let url = format!("http://{}{path}", node.ingress);
     let mut request = http.get(url).header("Host", "page.test");
     for (name, value) in headers {
         request = request.header(name, *value);
     }
-    request.send().expect("the ingress answers")
+    let send = || {
+        let mut response = request
+            .try_clone()
+            .expect("no body")
+            .send()
+            .expect("the ingress answers");
+        response.headers_mut().remove("date");
+        response
+    };
+    let (first, second) = (send(), send());
+    if first.status().is_success() && first.headers().get("etag") == second.headers().get("etag") {
+        assert_eq!(first.headers(), second.headers(), "{path}");
+    }
+    second
 }
 
 fn said(headers: &HeaderMap, name: HeaderName) -> &str {

@@ -1,9 +1,12 @@
 //! What a node knows of apps beyond the log: their traffic, what they use, and where they are reached.
 
 use crate::{BoxFuture, CallError, DiskReport, RunningCommand, Times};
+use bytes::Bytes;
+use http::{HeaderMap, Method, Response};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
+use onward_statemachine::deployments::instances::Active;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -52,6 +55,9 @@ pub trait Apps: Send + Sync + 'static {
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
     /// The disk space of any node; `None` if the node does not respond.
     fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>>;
+
+    /// The size of this node's data directories; `None` if the first measurement takes long.
+    fn data_bytes(&self) -> BoxFuture<'_, Option<u64>>;
     /// Why published ports of an app do not listen on this node.
     fn port_errors(&self, app: &Name) -> BTreeMap<u16, String>;
     /// Where the ingress listens, and the domain below which every app has a name.
@@ -69,4 +75,17 @@ pub trait Databases: Send + Sync + 'static {
     fn lag(&self, service: Name) -> BoxFuture<'_, BTreeMap<Name, u64>>;
     /// Empty on the other servers.
     fn metrics(&self) -> Vec<crate::Metric>;
+}
+
+/// The responses that this node's static sites have in memory. They save the ingress a connection to its own process.
+pub trait SiteResponses: Send + Sync + 'static {
+    /// `None` if the request has to go to the replica.
+    fn get(
+        &self,
+        app: &Name,
+        replica: &Active,
+        method: &Method,
+        path: &str,
+        headers: &HeaderMap,
+    ) -> Option<Response<Bytes>>;
 }

@@ -136,6 +136,11 @@ pub trait Cluster: Send + Sync + 'static {
         None
     }
 
+    /// Measures this node's store, and blocks meanwhile.
+    fn store_usage(&self) -> Option<StoreUsage> {
+        None
+    }
+
     /// Whether this node is an observer. Cheap enough for every write.
     fn is_observer(&self) -> bool {
         false
@@ -150,4 +155,14 @@ pub trait Cluster: Send + Sync + 'static {
             .into())
         })
     }
+}
+
+/// The disk space of a server's store, in bytes. Each file counts once.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct StoreUsage {
+    pub state: u64,
+    pub events: u64,
+    pub log: u64,
+    pub newest_snapshot: u64,
+    pub older_snapshots: u64,
 }

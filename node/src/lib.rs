@@ -36,9 +36,9 @@ pub mod testing;
 mod trial;
 
 pub use agents::{AgentFigures, Agents};
-pub use apps::{AppFigures, AppLoad, AppLoads, Apps, Databases, add_loads};
+pub use apps::{AppFigures, AppLoad, AppLoads, Apps, Databases, SiteResponses, add_loads};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
-pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role};
+pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role, StoreUsage};
 pub use commands::{
     AppCommand, CommandEvent, CommandInput, CommandOutput, Commands, Input, RunningCommand, Terminal, Within,
 };

@@ -9,7 +9,7 @@ use crate::deployments::instances;
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
-use crate::{follow_up, recovery, secrets, teams};
+use crate::{follow_up, objects, recovery, secrets, teams};
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -107,6 +107,7 @@ pub fn apply_entry(txn: &mut Txn<'_>, revision: Revision, entry: Entry) -> Resul
                 events.extend(again.events);
             }
             kv::retention::drop_unlogged(txn, &mut events)?;
+            objects::drop_unlogged(txn, &mut events)?;
             if !events.is_empty() {
                 let Context { actor, now: at, .. } = ctx;
                 let record = journal::Record {

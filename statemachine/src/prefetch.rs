@@ -1,6 +1,7 @@
 //! Which rows a command is going to read, as far as the command names them.
 
 use crate::areas::Command;
+use crate::core::Revision;
 use crate::log::{Envelope, idempotency, system};
 
 /// The most keys that are taken of one command: further rows are read when `decide` asks for them, if the command is not
@@ -23,6 +24,12 @@ pub fn of_entries<'a>(envelopes: impl Iterator<Item = &'a Envelope>) -> Vec<Vec<
         add(&mut keys, &envelope.command);
     }
     keys
+}
+
+/// The only revision that can create the row at `key`, if the key contains it. An earlier state need not be searched.
+pub fn written_at(key: &[u8]) -> Option<Revision> {
+    let revision = key.strip_prefix(&[crate::keys::KV_CHANGES])?.first_chunk()?;
+    Some(Revision(u64::from_be_bytes(*revision)))
 }
 
 fn add(keys: &mut Vec<Vec<u8>>, command: &Command) {

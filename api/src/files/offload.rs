@@ -8,7 +8,7 @@ use crate::server::request::Params;
 use crate::wire::offload::{Amount, Offload, Storage};
 use onward_statemachine::files::bucket::{self, State};
 use onward_statemachine::objects::{self, segments};
-use onward_statemachine::{Fault, Order, View, every, files, history};
+use onward_statemachine::{Fault, Order, View, every, files, history, retention};
 use uuid::Uuid;
 
 /// How many rows are read at a time.
@@ -65,8 +65,8 @@ fn count(view: &dyn View, cluster: Uuid) -> Result<Offload, Fault> {
         count: total.count - offload.in_bucket.count,
         bytes: total.bytes.saturating_sub(offload.in_bucket.bytes),
     };
-    offload.event_log_bytes =
-        segments::bytes_moved(view)?.saturating_sub(segments::bytes_moved(&history::Base(view))?);
+    let moved = segments::bytes_moved(view)?.saturating_sub(segments::bytes_moved(&history::Base(view))?);
+    offload.event_log_bytes = moved.min(retention::size(view)?.unwrap_or_default().kept());
     for row in every(|after| objects::storages(view, after, PAGE)) {
         let (storage, about) = row?;
         let listed = segments::list(view, storage)?;

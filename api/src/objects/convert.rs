@@ -137,8 +137,14 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-fn length(pieces: &[objects::Piece]) -> u64 {
-    pieces.iter().map(|piece| piece.bytes.len() as u64).sum()
+/// How many bytes an event added to a transaction, whose data ended with `after` before.
+fn added_bytes(after: Option<objects::Stored>, pending: &objects::Pending) -> u64 {
+    let (first, earlier) = after.map_or((0, 0), |after| (after.data, after.size));
+    let touched = pending.stored.iter().filter(|stored| stored.data >= first);
+    touched
+        .map(|stored| stored.size)
+        .sum::<u64>()
+        .saturating_sub(earlier)
 }
 
 impl ConvertFrom<objects::Event> for Event {
@@ -180,22 +186,24 @@ impl ConvertFrom<objects::Event> for Event {
             objects::Event::Stored {
                 storage,
                 transaction,
-                pieces,
+                after,
+                pending,
                 ..
             } => Event::DataStored {
                 storage: storage.0,
                 transaction: transaction.0,
-                bytes: length(&pieces),
+                bytes: added_bytes(after, &pending),
             },
             objects::Event::Voted {
                 storage,
                 transaction,
-                pieces,
+                after,
+                pending,
                 ..
             } => Event::Voted {
                 storage: storage.0,
                 transaction: transaction.0,
-                bytes: length(&pieces),
+                bytes: added_bytes(after, &pending),
             },
             objects::Event::Settled {
                 storage, transaction, ..

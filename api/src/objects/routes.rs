@@ -8,13 +8,15 @@ use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Page, Read, query};
-use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem, QUERY_INVALID};
+use crate::server::problem::{NOT_FOUND, PATH_INVALID, Problem, QUERY_INVALID, REVISION_COMPACTED};
 use crate::server::request::{Call, Fresh, Json, LargeJson, Params, Path, wants_bytes};
 use crate::wire::objects::{
     Allocate, Allocated, Commit, Committed, Entry, Head, History, Object, Transaction, TransactionDetail,
 };
 use http::{HeaderMap, HeaderValue};
-use onward_statemachine::objects::{self, Load, Oid, ParseIdError, RecordData, Storage, Tid};
+use onward_statemachine::objects::{
+    self, DataLocation, Load, Oid, ParseIdError, Payload, RecordData, Storage, Tid,
+};
 use onward_statemachine::{Command as AnyCommand, Order, Reply};
 use std::borrow::Cow;
 
@@ -122,7 +124,8 @@ impl CursorKey for Oid {
 /// The result of a lookup, before it becomes an answer.
 enum ObjectLookup {
     No(String),
-    Yes(Tid, Option<Tid>, RecordData),
+    /// A past state may have only the location of the data.
+    Yes(Tid, Option<Tid>, Result<RecordData, DataLocation>),
 }
 
 async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, headers: HeaderMap) -> Answer {
@@ -137,16 +140,15 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
     }
     let seen = app
         .read(which.fresh, |view| {
+            let data = |place| Ok(objects::find_data(view, FIRST, oid, place)?.ok_or(place));
             if let Some(serial) = serial {
-                return Ok(match objects::load_serial(view, FIRST, oid, serial)? {
-                    Some(data) => ObjectLookup::Yes(serial, None, data),
-                    None => ObjectLookup::No(format!("object {oid} not found in transaction {serial}")),
+                return Ok(match objects::holds(view, FIRST, oid, serial)? {
+                    Some(Payload::Bytes { place, .. }) => ObjectLookup::Yes(serial, None, data(place)?),
+                    _ => ObjectLookup::No(format!("object {oid} not found in transaction {serial}")),
                 });
             }
-            let load = match before {
-                Some(before) => objects::load_before(view, FIRST, oid, before)?,
-                None => objects::load_at(view, FIRST, oid, at.unwrap_or(Tid::MAX))?,
-            };
+            let last = before.map(|before| Tid(before.0.saturating_sub(1))).or(at);
+            let load = objects::load_with(view, FIRST, oid, last.unwrap_or(Tid::MAX), data)?;
             Ok(match load {
                 Load::Found { serial, next, data } => ObjectLookup::Yes(serial, next, data),
                 Load::Unknown => ObjectLookup::No(format!("object {oid} has never existed")),
@@ -160,12 +162,23 @@ async fn get(app: App, Path(text): Path<String>, Params(which): Params<At>, head
         })
         .await?;
     let (revision, age_ms) = (seen.revision, seen.age_ms);
-    let (serial, next, bytes) = match seen.value {
-        ObjectLookup::Yes(serial, next, RecordData::Inline(bytes)) => (serial, next, bytes),
-        ObjectLookup::Yes(serial, next, RecordData::InSegment(range)) => {
-            (serial, next, crate::files::store(&app)?.read_record(range).await?)
-        }
+    let (serial, next, data) = match seen.value {
+        ObjectLookup::Yes(serial, next, data) => (serial, next, data),
         ObjectLookup::No(why) => return Err(NOT_FOUND.because(why).at(revision)),
+    };
+    let in_present = |place| {
+        app.dependencies
+            .reader
+            .read(|view| objects::find_data(view, FIRST, oid, place))
+    };
+    let bytes = match data.map_or_else(in_present, Some) {
+        Some(RecordData::Inline(bytes)) => bytes,
+        Some(RecordData::InSegment(range)) => crate::files::store(&app)?.read_record(range).await?,
+        None => {
+            return Err(REVISION_COMPACTED.because(format!(
+                "the data of object {oid} in transaction {serial} was removed by a pack"
+            )));
+        }
     };
     if wants_bytes(&headers) {
         let mut response = raw(bytes, revision, age_ms);

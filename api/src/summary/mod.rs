@@ -116,7 +116,11 @@ fn list_apps<'a>(apps: impl Iterator<Item = &'a Name>) -> Option<(&'a str, Strin
 }
 
 async fn summary(app: App, Params(Read { fresh }): Params<Read>) -> Answer {
-    read(&app, fresh).await?.answer()
+    let mut summary = read(&app, fresh).await?;
+    if fresh.at.is_none() {
+        summary.value.disk_usage = servers::disk_usage(&app).await;
+    }
+    summary.answer()
 }
 
 pub(crate) async fn read(app: &App, mut fresh: Fresh) -> Result<ReadResult<Summary>, Problem> {

@@ -4,11 +4,11 @@ use crate::access::exposure;
 use crate::cluster::view::answer_of;
 use crate::cluster::{backups, certificates};
 use crate::convert::{ConvertFrom, time};
-use crate::server::app::App;
+use crate::server::app::{App, blocking};
 use crate::server::redaction::Redaction;
 use crate::server::request::Fresh;
 use crate::wire::cluster;
-use crate::wire::summary::{self, Backups, Certificate, OfNode, Servers, Summary};
+use crate::wire::summary::{self, Backups, Certificate, OfNode, ServerDiskUsage, Servers, Summary};
 use futures::future::join_all;
 use onward_api_client::endpoints::SUMMARY_OF_NODE;
 use onward_node::alarms::{Alarm, Description, ObjectKind, ServerAlarm};
@@ -96,6 +96,23 @@ pub(super) fn own(app: &App, redaction: &Redaction) -> OfNode {
         details,
         notes,
     }
+}
+
+pub(super) async fn disk_usage(app: &App) -> Option<ServerDiskUsage> {
+    let cluster = app.dependencies.cluster.clone();
+    let node = cluster.status().node.0;
+    let store = blocking(move || cluster.store_usage()).await?;
+    Some(ServerDiskUsage {
+        node,
+        state_bytes: store.state,
+        event_bytes: store.events,
+        raft_log_bytes: store.log,
+        snapshot_bytes: store.newest_snapshot + store.older_snapshots,
+        app_data_bytes: match &app.dependencies.apps {
+            Some(apps) => apps.data_bytes().await,
+            None => Some(0),
+        },
+    })
 }
 
 /// The alarms in a report, each with whether it describes the whole cluster.

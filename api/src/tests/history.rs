@@ -348,3 +348,42 @@ async fn the_journal_is_read_by_time_and_by_who_asked() {
     let wrong = site.get("/v1/journal?since=yesterday").await;
     wrong.problem(400, "query_invalid", &["`since`", "RFC 3339"]);
 }
+
+#[tokio::test]
+async fn past_zodb_data_is_read_from_the_present_until_it_is_packed() {
+    let site = Site::new();
+    let propose = async |name: &str, fields: Value| site.propose(json!({"Objects": {name: fields}})).await;
+    let revision = async || site.get("/v1/objects").await.ok()["revision"].clone();
+    let mut committed = Vec::new();
+    for (level, read, tid, data) in [(11, "0", "10", "logged"), (12, "10", "20", "not logged")] {
+        site.propose(json!({"System": {"RaiseFeatureLevel": {"level": level}}}))
+            .await;
+        propose("OpenStorage", json!({"name": "1"})).await;
+        let metadata = json!({"user": "", "description": "", "extension": ""});
+        let ballot = json!({"metadata": metadata, "tid": tid, "ops": [{"Store": {"oid": "1", "read": read, "data": 0}}], "blobs": []});
+        propose(
+            "Vote",
+            json!({"storage": 0, "owner": 1, "pieces": [{"data": 0, "bytes": data}], "ballot": ballot}),
+        )
+        .await;
+        propose("Finish", json!({"storage": 0, "transaction": revision().await})).await;
+        committed.push(format!("/v1/objects/1?at={}", revision().await));
+    }
+    let events = site.get("/v1/journal").await.ok().to_string();
+    assert!(
+        events.contains(r#""bytes":6"#) && events.contains(r#""bytes":10"#),
+        "{events}"
+    );
+
+    propose("Pack", json!({"storage": 0, "until": "20"})).await;
+    assert_eq!(
+        site.get(&committed[1]).await.ok()["bytes_base64"],
+        "bm90IGxvZ2dlZA=="
+    );
+    let removals = ["10", "20"].map(|tid| json!({"tid": tid, "oids": [["1", false]]}));
+    propose("Sweep", json!({"storage": 0, "removals": removals})).await;
+    assert_eq!(site.get(&committed[0]).await.ok()["bytes_base64"], "bG9nZ2Vk");
+    site.get(&committed[1])
+        .await
+        .problem(410, "revision_compacted", &["pack"]);
+}

@@ -108,6 +108,7 @@ impl AppHost {
         let processes = ProcessDriver::new(instances.clone(), store.clone(), listen, scope)
             .available(kind != DriverKind::Docker);
         let sites = SiteDriver::new(instances.clone(), listen, HEADERS_MAX);
+        let site_responses = sites.responses();
         let drivers = Registry::new(
             instances,
             vec![Arc::new(processes), Arc::new(containers.clone()), Arc::new(sites)],
@@ -122,7 +123,8 @@ impl AppHost {
         let git = Arc::new(git.read_by(users.clone()).with_hosted(dependencies.repositories));
         let images = Images::new(engine, cluster);
         let registry_logins = images.logins.clone();
-        let reach = Reach::new(node, Arc::clone(&dependencies.peers), dependencies.routes);
+        let reach =
+            Reach::new(node, Arc::clone(&dependencies.peers), dependencies.routes).with_sites(site_responses);
         let proxy = reach.through(dependencies.tunnels);
         let ingress = Ingress::new(config.ingress_settings(), reach);
         let settings = Live::new(config.runner_settings());

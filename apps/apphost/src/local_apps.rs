@@ -73,6 +73,10 @@ impl Apps for LocalApps {
         Box::pin(self.data_usage.disks(node))
     }
 
+    fn data_bytes(&self) -> BoxFuture<'_, Option<u64>> {
+        Box::pin(self.data_usage.total())
+    }
+
     fn port_errors(&self, app: &Name) -> BTreeMap<u16, String> {
         let all = self.port_errors.get();
         let own = all.iter().filter(|((owner, _), _)| owner == app);

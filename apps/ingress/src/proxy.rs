@@ -14,7 +14,7 @@ use crate::traffic::Visit;
 use crate::upload::Upload;
 use crate::upstream::InFlight;
 use crate::{Ingress, REQUESTS_MAX};
-use http::{HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
 use hyper::body::{Body as _, Incoming};
 use hyper::upgrade::OnUpgrade;
 use onward_statemachine::deployments::apps::Name;
@@ -301,6 +301,22 @@ impl Ingress {
             };
             let (counted, (_, copy, _)) = (upstream.enter(), upstream.key());
             let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);
+            let add_route_headers = |headers: &mut HeaderMap| {
+                // Simple clients keep only the cookies of the last answer that had some.
+                if is_new || (options.is_sticky && headers.contains_key(header::SET_COOKIE)) {
+                    headers::stick(headers, name, *copy);
+                }
+                if let Some(Ok(value)) =
+                    hsts_s.map(|seconds| HeaderValue::try_from(format!("max-age={seconds}")))
+                {
+                    headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert(value);
+                }
+            };
+            if let Some(mut response) = self.shared.reach.site_response(name, &upstream.active, &request) {
+                headers::strip_hop_by_hop(response.headers_mut(), false);
+                add_route_headers(response.headers_mut());
+                return Ok(Outcome::Local(response.map(|body| Body::Left(body.into()))));
+            }
             // Retries wait for the connection, so that an app whose replicas are all slow still gets the request.
             let may_switch = !std::mem::replace(&mut is_retry, true) && !options.is_sticky;
             let has_alternative = || {
@@ -328,16 +344,7 @@ impl Ingress {
             };
             match answer {
                 Ok(mut answer) => {
-                    let headers = answer.0.headers_mut();
-                    // Simple clients keep only the cookies of the last answer that had some.
-                    if is_new || (options.is_sticky && headers.contains_key(header::SET_COOKIE)) {
-                        headers::stick(headers, name, *copy);
-                    }
-                    if let Some(Ok(value)) =
-                        hsts_s.map(|seconds| HeaderValue::try_from(format!("max-age={seconds}")))
-                    {
-                        headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert(value);
-                    }
+                    add_route_headers(answer.0.headers_mut());
                     return Ok(Outcome::Answered(answer, counted, busy));
                 }
                 Err(Failed::Answered(refusal)) => return Err(refusal),

@@ -8,7 +8,9 @@
 use crate::databases::{self, PATRONI_SERVICE, Session, Sessions};
 use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
-use onward_node::{Members, Stream};
+use bytes::Bytes;
+use http::{Request, Response};
+use onward_node::{Members, SiteResponses, Stream};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::addons::replication::{Port, Via};
 use onward_statemachine::deployments::apps::Name;
@@ -42,6 +44,7 @@ pub struct Reach {
     routes: Arc<dyn Routes>,
     under_way: Arc<UnderWay>,
     sessions: Arc<Sessions>,
+    sites: Option<Arc<dyn SiteResponses>>,
     pub meter: Arc<Meter>,
 }
 
@@ -120,8 +123,36 @@ impl Reach {
             routes,
             under_way,
             sessions: Arc::default(),
+            sites: None,
             meter: Arc::default(),
         }
+    }
+
+    #[must_use]
+    pub fn with_sites(self, sites: Arc<dyn SiteResponses>) -> Self {
+        Reach {
+            sites: Some(sites),
+            ..self
+        }
+    }
+
+    /// The response of a static site on this node, if it is in memory.
+    pub(crate) fn site_response<B>(
+        &self,
+        app: &Name,
+        active: &Active,
+        request: &Request<B>,
+    ) -> Option<Response<Bytes>> {
+        if active.node != self.node {
+            return None;
+        }
+        self.sites.as_ref()?.get(
+            app,
+            active,
+            request.method(),
+            request.uri().path(),
+            request.headers(),
+        )
     }
 
     /// The same, with other connections to the nodes.

@@ -29,7 +29,7 @@ const IDLE_MAX: usize = 256;
 /// An instance to send requests to.
 pub(crate) struct Upstream {
     key: Key,
-    active: Active,
+    pub(crate) active: Active,
     in_flight: AtomicUsize,
     /// Whether requests go to another instance now, so that no connection is kept.
     retired: AtomicBool,

@@ -101,7 +101,7 @@ fn hints(offload: &Offload) -> Vec<String> {
     }
     if offload.event_log_bytes > 0 {
         hints.push(format!(
-            "the event log still contains {} of the offloaded records; that disk space is freed when their events \
+            "the event log still uses up to {} for the offloaded records; that disk space is freed when their events \
              expire (`onward event retention --age`) or are compacted (`onward event compact`)",
             size(offload.event_log_bytes)
         ));

@@ -3,7 +3,9 @@
 use crate::access::team;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, count, lasted, printable, size};
 use onward_api_client::client::Error;
-use onward_api_client::wire::summary::{Alarm, Pool, Servers, Space, Summary, TOPICS, Tally};
+use onward_api_client::wire::summary::{
+    Alarm, Pool, ServerDiskUsage, Servers, Space, Summary, TOPICS, Tally,
+};
 use onward_api_client::wire::{Stamped, Time};
 
 /// The most alarms, remarks and pools that are shown without `-o wide`: with them, all fits into 40 lines.
@@ -132,6 +134,7 @@ fn lines(summary: &Summary, now: Time, wide: bool) -> Vec<Line> {
         );
         *shown = line("disks", state, "onward node disks");
     }
+    lines.extend(summary.disk_usage.into_iter().flat_map(disk_usage));
     if !summary.agents.is_empty() {
         let states = summary.agents.iter().rev().filter(|(_, number)| **number > 0);
         let states = Vec::from_iter(states.map(|(state, number)| format!("{number} {state}")));
@@ -248,6 +251,30 @@ fn of_servers(servers: &Servers, now: Time) -> Vec<Line> {
             "onward settings explain http.certificate",
         ),
         backups,
+    ]
+}
+
+fn disk_usage(usage: ServerDiskUsage) -> [Line; 3] {
+    let node = usage.node;
+    let state = format!(
+        "{} on node {node}, events {}",
+        size(usage.state_bytes),
+        size(usage.event_bytes)
+    );
+    let log = format!(
+        "{} on node {node}, snapshots {}",
+        size(usage.raft_log_bytes),
+        size(usage.snapshot_bytes)
+    );
+    let app_data = usage.app_data_bytes.map_or("not measured yet".to_owned(), size);
+    [
+        line("state", state, "onward event retention"),
+        line("raft log", log, "onward cluster status"),
+        line(
+            "app data",
+            format!("{app_data} on node {node}"),
+            "onward node disks",
+        ),
     ]
 }
 

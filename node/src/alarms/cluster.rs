@@ -36,6 +36,12 @@ alarms! {
         ))
     }
 
+    /// The event log has no retention policy, and is larger than a tenth of a server's disk.
+    EventLogUnlimited { mib: u64, limit_mib: u64 } ("event_log_size", "members", Warning, "history.md#retention-and-compaction") {
+        about_site(format!("the event log has grown to {mib} MiB and has no limit"))
+            .command("; delete the oldest events automatically with ", format!("event retention --bytes {limit_mib}MiB"))
+    }
+
     /// Writes are rejected for lack of disk space.
     WritesRejected {} ("writes_rejected", "members", Critical, "troubleshooting.md#disk-nearly-full") {
         about_site("writes are rejected because disk space is low; deletes are still allowed")

@@ -55,12 +55,12 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// Base election timeout, in milliseconds. A follower starts an election if it has not heard from the leader for
     /// three to four times this value. Must be at least 1.6 times `peer.heartbeat_ms`.
     "peer.election_ms": Number = "250";
-    /// Number of Raft log entries between snapshots. A snapshot is also taken after 512 MiB of entries. On restart, the
-    /// server replays the entries written since the last snapshot.
+    /// Number of Raft log entries between snapshots. A snapshot is also taken when the new entries are as large as the last
+    /// snapshot, within 64 to 512 MiB. On restart, the server replays the entries written since the last snapshot.
     "peer.snapshot_entries": Number = "200000";
     /// Number of older Raft log entries to retain after a snapshot so that lagging members can catch up. A member that
-    /// is further behind needs a full snapshot, which is much more expensive. Beyond 10,000 entries, retention is
-    /// limited to the last four log segments (128 MiB). If the disk is nearly full, at most 10,000 entries are retained.
+    /// is further behind needs a full snapshot, which is much more expensive. They are also limited to the size of the snapshot,
+    /// within 32 to 512 MiB. A server that is idle or nearly out of disk space deletes them sooner.
     "peer.snapshot_keep_entries": Number = "250000";
     /// Maximum snapshot transfer rate, in MiB per second. The limit leaves disk and network capacity for writes. 0
     /// means unlimited.

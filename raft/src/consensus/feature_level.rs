@@ -9,6 +9,7 @@ use super::read::NodeReader;
 use crate::node::core::NodeCore;
 use crate::node::reports::Report;
 use onward_node::{Freshness, ProposeError, Reader};
+use onward_statemachine::retention::{self, Retention};
 use onward_statemachine::{Command, settings, system, upgrades};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -54,6 +55,33 @@ impl NodeCore {
         let fresh = tokio::time::timeout(LEVEL_TIMEOUT, reader.barrier(Freshness::Linearizable));
         fresh.await.ok()?.ok()?;
         next()
+    }
+
+    /// The command that raises the level. The first one also limits the event log, so only a new cluster gets that default.
+    pub(crate) fn raise_to(&self, level: u32, reports: &BTreeMap<u64, Report>) -> Command {
+        let raise = Command::System(system::Command::RaiseFeatureLevel { level });
+        if self.feature_level() >= retention::FEATURE_LEVEL || level < retention::FEATURE_LEVEL {
+            return raise;
+        }
+        // The first reports may precede the first measurement.
+        let own = self
+            .state
+            .files()
+            .space(self.state.root())
+            .ok()
+            .flatten()
+            .map(|it| it.total_bytes);
+        let reported = reports
+            .values()
+            .filter_map(|report| Some(report.disk_space?.total_bytes));
+        let retention = Retention {
+            age_ms: None,
+            bytes: retention::default_bytes(reported.chain(own)),
+        };
+        Command::Batch(vec![
+            raise,
+            Command::System(system::Command::SetRetention { retention }),
+        ])
     }
 
     /// The level that a command needs and the one in force, if a member may not know the command yet: it must not

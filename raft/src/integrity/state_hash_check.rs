@@ -86,9 +86,7 @@ impl NodeCore {
         let level = self.feature_level();
         if let Some(next) = self.next_feature_level(&reports).await {
             tracing::info!(from = level, to = next, "raising the feature level");
-            return self
-                .command(system::Command::RaiseFeatureLevel { level: next })
-                .await;
+            return self.maintain(self.raise_to(next, &reports)).await;
         }
         if level >= replica_hash::FEATURE_LEVEL && voters.len() > 1 {
             self.settle_hash(rounds, &voters, &reports).await;
@@ -148,7 +146,11 @@ impl NodeCore {
 
     /// Proposes a command of the leader itself; its effect shows in the next round.
     pub(crate) async fn command(self: &Arc<Self>, command: system::Command) {
-        let proposal = Proposal::new(Actor::new("raft:agreement"), Command::System(command));
+        self.maintain(Command::System(command)).await;
+    }
+
+    async fn maintain(self: &Arc<Self>, command: Command) {
+        let proposal = Proposal::new(Actor::new("raft:agreement"), command);
         if let Err(error) = self.propose_timed(proposal, PROPOSE_DEADLINE_MS).await {
             tracing::debug!(%error, "a cluster maintenance write by the leader did not complete");
         }

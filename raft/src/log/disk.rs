@@ -64,7 +64,7 @@ pub(crate) struct Sizes {
     pub(crate) ahead_bytes: u64,
     /// The most spare files to keep.
     pub(crate) spares: usize,
-    /// How many whole segments before a snapshot may be kept for lagging members.
+    /// The most whole segments before a snapshot that are kept for lagging members.
     pub(crate) kept: usize,
 }
 
@@ -74,7 +74,7 @@ impl Default for Sizes {
             segment_bytes: 32 << 20,
             ahead_bytes: 1 << 20,
             spares: 4,
-            kept: 4,
+            kept: 16,
         }
     }
 }
@@ -99,6 +99,9 @@ pub(super) struct Pen {
     /// Files for the next segments.
     pub(super) spares: Vec<PathBuf>,
     buffer: Vec<u8>,
+    /// See [`LogDisk::shrink`].
+    ends_segment: bool,
+    is_shrinking: bool,
 }
 
 struct OpenSegment {
@@ -184,7 +187,9 @@ impl LogDisk {
     /// Writes all of `writes` in order; with `sync`, they and all before them are durable at return.
     pub(crate) fn write(&self, writes: &[Write], sync: bool) -> io::Result<()> {
         let pen = &mut *lock(&self.pen);
-        if pen.open.is_none() || pen.end >= self.sizes.segment_bytes {
+        let ends_early = std::mem::take(&mut pen.ends_segment);
+        if ends_early || pen.open.is_none() || pen.end >= self.sizes.segment_bytes {
+            pen.is_shrinking = ends_early;
             self.turn(pen)?;
         }
         let Some(open) = &mut pen.open else {
@@ -238,9 +243,25 @@ impl LogDisk {
         if purged { self.retire(pen) } else { Ok(()) }
     }
 
-    /// The first index of the last [`Sizes::kept`] whole segments before the entry `index`.
-    pub(crate) fn start_of_kept(&self, index: u64) -> u64 {
-        lock(&self.index).start_of_last(self.sizes.kept, index)
+    /// The first index of the whole segments before the entry `index` that fit into `bytes`, but of at least one.
+    pub(crate) fn start_of_kept(&self, index: u64, bytes: u64) -> u64 {
+        let count = (bytes / self.sizes.segment_bytes) as usize;
+        lock(&self.index).start_of_last(count.clamp(1, self.sizes.kept), index)
+    }
+
+    pub(crate) fn sizes(&self) -> Sizes {
+        self.sizes
+    }
+
+    /// Makes the next write begin a segment, so that a purge can free all earlier ones. Keeps no spare files until the
+    /// log fills a segment again.
+    pub(crate) fn shrink(&self) -> io::Result<()> {
+        let mut pen = lock(&self.pen);
+        pen.ends_segment = true;
+        pen.is_shrinking = true;
+        pen.spares
+            .drain(..)
+            .try_for_each(|spare| self.files.remove_file(&spare))
     }
 
     /// Makes everything written durable.
@@ -326,7 +347,7 @@ impl LogDisk {
         for mut segment in retired {
             let path = segment_path(&self.dir, segment.number);
             let unread = Arc::get_mut(&mut segment.file).is_some();
-            if unread && pen.spares.len() < self.sizes.spares {
+            if unread && !pen.is_shrinking && pen.spares.len() < self.sizes.spares {
                 let spare = path.with_extension("spare");
                 full_disk::retry(|| self.files.rename(&path, &spare))?;
                 pen.spares.push(spare);

@@ -170,9 +170,18 @@ impl LogStore {
         vote.is_some_and(|vote| vote.committed && vote.leader_id.node_id != me)
     }
 
-    /// The first index of the last few whole segments before the entry `index`.
-    pub(crate) fn start_of_kept(&self, index: u64) -> u64 {
-        self.shared.disk.start_of_kept(index)
+    /// See [`LogDisk::start_of_kept`].
+    pub(crate) fn start_of_kept(&self, index: u64, bytes: u64) -> u64 {
+        self.shared.disk.start_of_kept(index, bytes)
+    }
+
+    pub(crate) fn segment_bytes(&self) -> u64 {
+        self.shared.disk.sizes().segment_bytes
+    }
+
+    /// See [`LogDisk::shrink`].
+    pub(crate) fn shrink(&self) -> io::Result<()> {
+        self.shared.disk.shrink()
     }
 
     /// Deletes files that hold only purged entries.

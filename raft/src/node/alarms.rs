@@ -6,7 +6,7 @@ use crate::node::status::Recorded;
 use crate::platform::clock::Clock;
 use onward_node::alarms::ClusterAlarm;
 use onward_node::{ClusterStatus, Member, Role};
-use onward_statemachine::standby;
+use onward_statemachine::{retention, standby};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// A member that has not answered the leader for this long is an alarm.
@@ -15,7 +15,7 @@ const SILENT_MS: u64 = 5_000;
 const CLOCK_LEAD_MS: u64 = 60_000;
 
 /// All alarms, the worst first.
-pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<ClusterAlarm> {
+pub(crate) fn of(core: &NodeCore, status: &ClusterStatus, recorded: &Recorded) -> Vec<ClusterAlarm> {
     let mut alarms = Vec::new();
     if !status.healthy && core.is_observer() {
         alarms.push(ClusterAlarm::ObserverCutOff {
@@ -32,6 +32,9 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<ClusterAlarm> {
     }
     alarms.extend(status.servers().flat_map(of_member));
     alarms.extend(of_clocks(core));
+    if recorded.retention == retention::Retention::default() {
+        alarms.extend(unlimited_events(status));
+    }
     alarms.extend(
         status
             .observers
@@ -39,6 +42,19 @@ pub(crate) fn of(core: &NodeCore, status: &ClusterStatus) -> Vec<ClusterAlarm> {
             .filter_map(|observer| lagging(core, status, observer)),
     );
     alarms
+}
+
+fn unlimited_events(status: &ClusterStatus) -> Option<ClusterAlarm> {
+    let limit = retention::default_bytes(
+        status
+            .servers()
+            .filter_map(|member| Some(member.disk?.total_bytes)),
+    )?;
+    let bytes = status.journal_bytes.filter(|bytes| *bytes > limit)?;
+    Some(ClusterAlarm::EventLogUnlimited {
+        mib: bytes >> 20,
+        limit_mib: limit >> 20,
+    })
 }
 
 fn of_clocks(core: &NodeCore) -> Vec<ClusterAlarm> {

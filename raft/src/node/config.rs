@@ -127,9 +127,9 @@ impl Timings {
 pub struct SnapshotPolicy {
     /// After this many entries.
     pub entries: u64,
-    /// Or after this many bytes of them.
+    /// Or after this many bytes of them; sooner if the state is smaller than that.
     pub log_bytes: u64,
-    /// Entries kept in the log behind a snapshot; of more than 10,000, those in the last few segments.
+    /// Entries kept in the log behind a snapshot, as long as they are no larger than the snapshot.
     pub keep_entries: u64,
     /// How fast a snapshot is sent, so that writes are served meanwhile; `None` sets no limit.
     pub bytes_per_second: Option<NonZeroU64>,

@@ -30,18 +30,12 @@ use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicU64, AtomicUsize};
-use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 pub(crate) type Raft = openraft::Raft<TypeConfig, StateStore>;
-
-/// Between two looks at the size of the log.
-const WATCH_INTERVAL: Duration = Duration::from_secs(1);
-/// The same while this node catches up.
-const SETTLE_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The leader, as far as this node knows.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -196,7 +190,7 @@ impl NodeCore {
     }
 
     /// Lets the node vote and stand for election once it has caught up.
-    fn settle(&self) {
+    pub(crate) fn settle(&self) {
         if !self.log_loss.is_ruled_out() {
             self.log_loss.rule_out(self.state.applied());
             self.let_stand();
@@ -291,42 +285,6 @@ impl NodeCore {
         match self.raft.is_initialized().await {
             Ok(_) | Err(Fatal::Stopped) => {}
             Err(fatal) => die("consensus", fatal),
-        }
-    }
-
-    /// Takes a snapshot when the log has grown by a number of bytes, which openraft does not count; purges the log
-    /// behind snapshots; and notes when this node has caught up.
-    pub(crate) async fn watch_log(self: Arc<Self>) {
-        let mut bytes_at_snapshot = self.counters.log_synced_bytes.load(Relaxed);
-        let mut built = self.counters.snapshots_built.load(Relaxed);
-        let mut purge_asked = 0;
-        loop {
-            self.settle();
-            purge_asked = self.purge(purge_asked).await;
-            // A cluster that was just formed depends on each member until all have caught up.
-            let pause = if self.log_loss.is_ruled_out() {
-                WATCH_INTERVAL
-            } else {
-                SETTLE_INTERVAL
-            };
-            if self
-                .token()
-                .run_until_cancelled(tokio::time::sleep(pause))
-                .await
-                .is_none()
-            {
-                return;
-            }
-            let bytes = self.counters.log_synced_bytes.load(Relaxed);
-            let built_now = self.counters.snapshots_built.load(Relaxed);
-            if built_now != built {
-                (built, bytes_at_snapshot) = (built_now, bytes);
-            } else if bytes - bytes_at_snapshot > self.snapshots.log_bytes {
-                bytes_at_snapshot = bytes;
-                if self.raft.trigger().snapshot().await.is_err() {
-                    return;
-                }
-            }
         }
     }
 }

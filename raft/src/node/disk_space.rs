@@ -116,8 +116,10 @@ pub(crate) struct DiskSpace {
     shortage: Mutex<Option<Shortage>>,
     /// On the leader: its term, and since when it leads.
     leads_since: Mutex<Option<(u64, Instant)>>,
-    /// The applied index at the last vacuum. The Raft log up to there may be mostly offloaded data.
-    pub(crate) vacuumed_at: AtomicU64,
+    /// The log up to this index is purged as soon as every member has it.
+    pub(crate) log_unwanted_to: AtomicU64,
+    /// Snapshots up to this index hold many files that the database has deleted.
+    pub(crate) snapshots_stale_to: AtomicU64,
     /// Notified when this node's disk enters another stage.
     pub(crate) moved: Notify,
 }

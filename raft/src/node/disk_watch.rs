@@ -140,9 +140,7 @@ impl NodeCore {
         if !moved && self.leads() && level >= replica_hash::FEATURE_LEVEL {
             self.command(system::Command::MarkState { agreed: None }).await;
         }
-        if let Err(error) = self.raft.trigger().snapshot().await {
-            tracing::debug!(%error, "cannot trigger a snapshot");
-        }
+        self.request_snapshot().await;
         let log = self.log.clone();
         if let Ok(Err(error)) = blocking(move || log.reclaim()).await {
             tracing::warn!(%error, "cannot delete Raft log files that are no longer needed");

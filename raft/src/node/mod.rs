@@ -189,6 +189,7 @@ impl Node {
         tasks.spawn(core.clone().follow_leadership());
         tasks.spawn(core.clone().keep_heartbeats());
         tasks.spawn(core.clone().watch_log());
+        tasks.spawn(core.clone().keep_small());
         tasks.spawn(core.clone().keep_reporting());
         tasks.spawn(core.clone().keep_agreement());
         tasks.spawn(core.clone().keep_disk_measured(config.limits));

@@ -7,7 +7,7 @@ use crate::node::{alarms, metrics};
 use crate::types::{PeerNode, StoredMembership, TypeConfig, revision_of};
 use onward_node::alarms::ServerAlarm;
 use onward_node::membership::{Activation, Change, ChangeError, Changed, JoinStep, UnderWay};
-use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role};
+use onward_node::{BoxFuture, Cluster, ClusterStatus, Disk, Member, Metric, Role, StoreUsage};
 use onward_statemachine::{Millis, NodeId, Revision, history, retention, standby, system, upgrades};
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant, RaftMetrics, ServerState};
@@ -27,6 +27,7 @@ pub(crate) struct Recorded {
     feature_level: u32,
     oldest: Revision,
     journal_bytes: Option<u64>,
+    pub(super) retention: retention::Retention,
     pub(super) upgrade: Option<upgrades::Upgrade>,
     pub(super) feature_level_hold: Option<u32>,
 }
@@ -55,6 +56,7 @@ impl NodeCluster {
                 feature_level: system::gate(view)?.feature_level,
                 oldest: history::oldest(view)?,
                 journal_bytes: retention::size(view)?.map(|size| size.kept()),
+                retention: retention::settings(view)?,
                 upgrade: upgrades::get(view)?,
                 feature_level_hold,
             })
@@ -111,7 +113,7 @@ impl Cluster for NodeCluster {
             feature_level: recorded.feature_level,
             feature_level_max: system::supported_level(),
         };
-        status.alarms = alarms::of(core, &status);
+        status.alarms = alarms::of(core, &status, &recorded);
         status.notes = alarms::notes(core, &status, &recorded);
         status
     }
@@ -122,6 +124,10 @@ impl Cluster for NodeCluster {
 
     fn damage_alarm(&self) -> Option<ServerAlarm> {
         self.0.damage_alarm()
+    }
+
+    fn store_usage(&self) -> Option<StoreUsage> {
+        self.0.state.disk_usage().ok()
     }
 
     fn is_observer(&self) -> bool {

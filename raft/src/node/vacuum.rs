@@ -1,19 +1,89 @@
-//! Frees the disk space of offloaded ZODB data. RocksDB, the newest snapshot and the Raft log would all keep that data
-//! until enough new writes had displaced it.
+//! Frees disk space that RocksDB, the snapshots and the Raft log would keep until enough new writes had displaced it:
+//! after ZODB data was offloaded, and after a burst of writes.
 
 use crate::node::core::NodeCore;
 use crate::platform::runtime::blocking;
 use onward_node::Proposal;
 use onward_statemachine::objects::segments::bytes_moved;
-use onward_statemachine::{Actor, Command, history, system};
+use onward_statemachine::{Actor, Command, history, retention, system};
 use openraft::async_runtime::watch::WatchReceiver;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 /// How long the proposal before the snapshot may take.
 const PROPOSE_MS: u64 = 5000;
 
+/// A node is quiet if it has written little for this long.
+const QUIET_PERIOD: Duration = Duration::from_secs(10);
+/// Snapshots may always hold this many bytes that the database has deleted.
+const PINNED_BYTES_MIN: u64 = 8 << 20;
+
 impl NodeCore {
+    /// Shrinks the log and the snapshots whenever the node is quiet, until it stops.
+    pub(crate) async fn keep_small(self: Arc<Self>) {
+        let written = || self.counters.log_synced_bytes.load(Relaxed);
+        let work = async {
+            loop {
+                let before = written();
+                tokio::time::sleep(QUIET_PERIOD).await;
+                if written() - before < self.log.segment_bytes() / 32
+                    && let Err(error) = self.shrink().await
+                {
+                    tracing::warn!(%error, "cannot free the disk space of old snapshots and Raft log files");
+                }
+            }
+        };
+        self.closing.run_until_cancelled(work).await;
+    }
+
+    /// Lets the log and the newest snapshot each add a tenth to the size of the database.
+    async fn shrink(self: &Arc<Self>) -> io::Result<()> {
+        let state = self.state.clone();
+        let usage = blocking(move || {
+            // Older snapshots only save replaying events, so they are not worth more space than the events.
+            let events = state.read(retention::size).unwrap_or_default().kept();
+            state.limit_older_snapshots(events.max(PINNED_BYTES_MIN));
+            state.disk_usage()
+        })
+        .await??;
+        let allowed = (usage.state + usage.events) / 10;
+        let applied = self.state.applied().0;
+        if usage.newest_snapshot > allowed.max(PINNED_BYTES_MIN) {
+            self.disk_space.snapshots_stale_to.store(applied, Relaxed);
+            self.replace_stale_snapshot().await;
+        }
+        // An absent member holds up the purge, and another snapshot would not help.
+        let unwanted_to = self.disk_space.log_unwanted_to.load(Relaxed);
+        let is_purged = unwanted_to == 0 || self.log.first_index() > unwanted_to;
+        if is_purged && applied > unwanted_to && usage.log > allowed.max(self.log.segment_bytes() / 2) {
+            let log = self.log.clone();
+            blocking(move || log.shrink()).await??;
+            self.disk_space
+                .log_unwanted_to
+                .store(self.state.applied().0, Relaxed);
+        }
+        if self.newest_snapshot() < self.disk_space.log_unwanted_to.load(Relaxed) {
+            self.request_snapshot().await;
+        }
+        Ok(())
+    }
+
+    fn newest_snapshot(&self) -> u64 {
+        self.raft
+            .metrics()
+            .borrow_watched()
+            .snapshot
+            .map_or(0, |id| id.index)
+    }
+
+    pub(super) async fn request_snapshot(&self) {
+        if let Err(error) = self.raft.trigger().snapshot().await {
+            tracing::debug!(%error, "cannot trigger a snapshot");
+        }
+    }
+
     pub(crate) async fn vacuum(self: &Arc<Self>) {
         // The rows are deleted twice: from the current state, and later from the base.
         let deleted = self
@@ -33,28 +103,28 @@ impl NodeCore {
             Ok(false) => return,
             Err(error) => return tracing::warn!(%error, "cannot free the disk space of offloaded ZODB data"),
         }
-        self.disk_space.vacuumed_at.store(self.state.applied().0, Relaxed);
+        self.disk_space
+            .snapshots_stale_to
+            .store(self.state.applied().0, Relaxed);
         self.replace_stale_snapshot().await;
     }
 
-    /// Requests a snapshot if the newest one still holds files from before the last vacuum. The caller repeats this,
+    /// Requests a snapshot if the newest one still holds many deleted files. The caller repeats this,
     /// because openraft ignores the request while it is building another snapshot.
     pub(crate) async fn replace_stale_snapshot(self: &Arc<Self>) {
-        let vacuumed_at = self.disk_space.vacuumed_at.load(Relaxed);
-        let newest = self.raft.metrics().borrow_watched().snapshot.map(|id| id.index);
-        if vacuumed_at == 0 || newest > Some(vacuumed_at) {
+        let stale_to = self.disk_space.snapshots_stale_to.load(Relaxed);
+
+        if stale_to == 0 || self.newest_snapshot() > stale_to {
             return;
         }
         // A snapshot replaces the previous one only if an entry was applied in between.
-        if self.state.applied().0 == vacuumed_at {
+        if self.state.applied().0 == stale_to {
             let mark = Command::System(system::Command::MarkState { agreed: None });
             let proposal = Proposal::new(Actor::new("raft:vacuum"), mark);
             if let Err(error) = self.propose_timed(proposal, PROPOSE_MS).await {
                 tracing::debug!(%error, "cannot append an entry before the snapshot");
             }
         }
-        if let Err(error) = self.raft.trigger().snapshot().await {
-            tracing::debug!(%error, "cannot trigger a snapshot");
-        }
+        self.request_snapshot().await;
     }
 }

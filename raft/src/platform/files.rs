@@ -54,6 +54,10 @@ pub(crate) type Lock = Box<dyn Any + Send + Sync>;
 pub(crate) trait Files: Send + Sync + 'static {
     /// Opens a file.
     fn open(&self, path: &Path, how: Open) -> io::Result<Box<dyn File>>;
+    /// The length of a file, in bytes.
+    fn length(&self, path: &Path) -> io::Result<u64> {
+        self.open(path, Open::Read)?.length()
+    }
     /// Whether a file or directory has this name.
     fn exists(&self, path: &Path) -> bool;
     /// The entries of a directory in the order of their names.
@@ -169,6 +173,11 @@ impl Files for Disk {
             Open::New => options.write(true).create_new(true),
         };
         Ok(Box::new(options.open(path)?))
+    }
+
+    /// Does not open the file, because closing RocksDB's `LOCK` would release its lock.
+    fn length(&self, path: &Path) -> io::Result<u64> {
+        Ok(fs::metadata(path)?.len())
     }
 
     fn exists(&self, path: &Path) -> bool {

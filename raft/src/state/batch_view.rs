@@ -4,8 +4,10 @@
 use super::database::Change;
 use foldhash::fast::RandomState;
 use indexmap::IndexMap;
-use onward_statemachine::{Changes, Fault, Order, Txn, ValueVisitor, View, Visit, replica_hash};
-use std::cell::{OnceCell, RefCell};
+use onward_statemachine::{
+    Changes, Fault, Order, Revision, Txn, ValueVisitor, View, Visit, prefetch, replica_hash, system,
+};
+use std::cell::{Cell, OnceCell, RefCell};
 
 /// About how many bytes of values are cached; further values are read again.
 const KEPT_BYTES_MAX: usize = 8 << 20;
@@ -17,6 +19,8 @@ const TOGETHER: usize = 32;
 pub(crate) struct BatchView<'a> {
     view: &'a dyn View,
     rows: RefCell<Rows>,
+    /// The revision of `view`, once it was needed.
+    revision: Cell<Option<Revision>>,
     /// The changes in order, from the first scan on. Most batches are never scanned, and keeping the order takes a
     /// fifth of the time of applying.
     ordered: OnceCell<Txn<'a>>,
@@ -76,8 +80,18 @@ impl<'a> BatchView<'a> {
         Ok(BatchView {
             view,
             rows: RefCell::new(rows),
+            revision: Cell::new(None),
             ordered: OnceCell::new(),
         })
+    }
+
+    fn revision(&self) -> Result<Revision, Fault> {
+        let revision = match self.revision.get() {
+            Some(known) => known,
+            None => system::clock(self.view)?.revision,
+        };
+        self.revision.set(Some(revision));
+        Ok(revision)
     }
 
     /// Adds the changes of one entry.
@@ -114,6 +128,11 @@ impl View for BatchView<'_> {
             return Ok(());
         }
         drop(rows);
+        if let Some(revision) = prefetch::written_at(key)
+            && revision > self.revision()?
+        {
+            return Ok(());
+        }
         if !replica_hash::is_summed(key) {
             return self.view.find(key, found);
         }

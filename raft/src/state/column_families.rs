@@ -12,7 +12,13 @@ pub(super) const JOURNAL: &str = "journal";
 pub(super) const REPLIES: &str = "replies";
 pub(super) const OBJECT_BYTES: &str = "object_bytes";
 pub(super) const RAFT: &str = "raft";
-pub(super) const FAMILIES: [&str; 5] = [ROWS, JOURNAL, REPLIES, OBJECT_BYTES, RAFT];
+/// The recent versions of keys, which are appended in order and would slow the compaction of [`ROWS`]. Earlier releases
+/// leave this family empty, and cannot open a database that has an additional one.
+pub(super) const VERSIONS: &str = DEFAULT_COLUMN_FAMILY_NAME;
+/// The feature level from which new versions are stored in [`VERSIONS`].
+pub(super) const VERSIONS_FEATURE_LEVEL: u32 = 12;
+pub(super) const VERSIONS_END: &[u8] = &[keys::KV_CHANGES + 1];
+pub(super) const FAMILIES: [&str; 6] = [ROWS, JOURNAL, REPLIES, OBJECT_BYTES, RAFT, VERSIONS];
 
 /// Larger values are stored in blob files, which compaction does not rewrite. The journal has none, since it is never
 /// rewritten.
@@ -59,6 +65,9 @@ pub(super) struct Families<'a> {
     pub(super) journal: &'a ColumnFamily,
     pub(super) replies: &'a ColumnFamily,
     pub(super) object_bytes: &'a ColumnFamily,
+    pub(super) versions: &'a ColumnFamily,
+    /// The first key in `versions`. Earlier versions stay in `rows` until they expire.
+    pub(super) versions_start: &'a [u8],
 }
 
 impl<'a> Families<'a> {
@@ -68,31 +77,38 @@ impl<'a> Families<'a> {
             [keys::JOURNAL, ..] => self.journal,
             [keys::REPLIES, ..] => self.replies,
             [keys::OBJECT_BYTES, ..] | [keys::BASE, keys::OBJECT_BYTES, ..] => self.object_bytes,
+            [keys::KV_CHANGES, ..] if key >= self.versions_start => self.versions,
             _ => self.rows,
         }
     }
+
+    /// The boundaries between column families, in key order.
+    pub(super) fn edges(&self) -> [&'a [u8]; 9] {
+        [
+            &[keys::JOURNAL],
+            &[keys::REPLIES],
+            &[keys::REPLIES + 1],
+            self.versions_start,
+            VERSIONS_END,
+            &[keys::OBJECT_BYTES],
+            &[keys::OBJECT_BYTES + 1],
+            &[keys::BASE, keys::OBJECT_BYTES],
+            &[keys::BASE, keys::OBJECT_BYTES + 1],
+        ]
+    }
 }
 
-/// The boundaries between column families, in key order.
-pub(super) const EDGES: [&[u8]; 7] = [
-    &[keys::JOURNAL],
-    &[keys::REPLIES],
-    &[keys::REPLIES + 1],
-    &[keys::OBJECT_BYTES],
-    &[keys::OBJECT_BYTES + 1],
-    &[keys::BASE, keys::OBJECT_BYTES],
-    &[keys::BASE, keys::OBJECT_BYTES + 1],
-];
-
-/// All families with one shared cache. The default family holds nothing, and would otherwise have a cache of its own.
+/// All families with one shared cache.
 pub(super) fn families(cache: &Cache) -> impl Iterator<Item = ColumnFamilyDescriptor> + '_ {
     let random = RandomState::new().build_hasher().finish() as usize;
     let write_buffer_bytes = WRITE_BUFFER_BYTES - random % WRITE_BUFFER_SPREAD;
-    let names = FAMILIES.into_iter().chain([DEFAULT_COLUMN_FAMILY_NAME]);
-    names.map(move |name| ColumnFamilyDescriptor::new(name, family_options(name, write_buffer_bytes, cache)))
+    FAMILIES
+        .into_iter()
+        .map(move |name| ColumnFamilyDescriptor::new(name, family_options(name, write_buffer_bytes, cache)))
 }
 
 fn family_options(name: &str, write_buffer_bytes: usize, cache: &Cache) -> Options {
+    let is_sequential = name == JOURNAL || name == VERSIONS;
     let rewrite_after = if name == JOURNAL {
         u32::MAX
     } else {
@@ -103,8 +119,7 @@ fn family_options(name: &str, write_buffer_bytes: usize, cache: &Cache) -> Optio
         .expect("RocksDB has this option");
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
-    // The journal is read in order.
-    if name != JOURNAL {
+    if !is_sequential {
         blocks.set_bloom_filter(10.0, false);
         blocks.set_partition_filters(true);
     }
@@ -114,7 +129,7 @@ fn family_options(name: &str, write_buffer_bytes: usize, cache: &Cache) -> Optio
     // A lookup of a missing row asks the filters of all files.
     blocks.set_pin_l0_filter_and_index_blocks_in_cache(true);
     options.set_block_based_table_factory(&blocks);
-    if name == JOURNAL {
+    if is_sequential {
         options.set_compression_type(DBCompressionType::Lz4);
     } else {
         options.set_compression_per_level(&COMPRESSION);

@@ -5,16 +5,20 @@
 //! the applied id in it, and later entries are replayed from the Raft log.
 
 use super::column_families::{
-    EDGES, FAMILIES, Families, JOURNAL, OBJECT_BYTES, RAFT, REPLIES, ROWS, cache, families,
+    FAMILIES, Families, JOURNAL, OBJECT_BYTES, RAFT, REPLIES, ROWS, VERSIONS, VERSIONS_END,
+    VERSIONS_FEATURE_LEVEL, cache, families,
 };
 use super::hash::HashState;
+use super::row_cache::{RowCache, Version};
 use super::unfinished_blobs;
 use crate::log::record::StoredNodes;
 use crate::log::stored::{decode_log_id, encode_log_id, invalid, other};
 use crate::platform::full_disk;
 use crate::types::{LogId, StoredMembership};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
-use onward_statemachine::{Changes, Fault, Order, Revision, ValueVisitor, View, Visit, codec, journal};
+use onward_statemachine::{
+    Changes, Fault, Order, Revision, ValueVisitor, View, Visit, codec, journal, keys, system,
+};
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::{
     ColumnFamily, DB, ErrorKind, InfoLogger, LogLevel, Options, ReadOptions, Snapshot, WriteBatch,
@@ -22,7 +26,9 @@ use rocksdb::{
 };
 use serde::{Deserialize, Serialize};
 use std::io;
+use std::ops::ControlFlow;
 use std::path::Path;
+use std::sync::OnceLock;
 
 const APPLIED: &[u8] = b"applied";
 const MEMBERSHIP: &[u8] = b"membership";
@@ -142,6 +148,9 @@ pub(crate) fn decode_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
 /// State in RocksDB.
 pub(crate) struct RocksState {
     db: DB,
+    cache: RowCache,
+    /// See [`Families::versions_start`].
+    versions_start: OnceLock<Vec<u8>>,
 }
 
 impl RocksState {
@@ -173,7 +182,7 @@ impl RocksState {
         if let Err(error) = unfinished_blobs::remove(&db, &unfinished) {
             tracing::warn!(%error, "cannot delete the files that a crash left in the state database");
         }
-        Ok(RocksState { db })
+        RocksState::over(db)
     }
 
     /// Opens the database for reading. Nothing in its directory changes: even RocksDB's own messages go elsewhere.
@@ -183,7 +192,40 @@ impl RocksState {
         options.set_info_logger(quiet());
         let cache = cache(FROZEN_CACHE_BYTES);
         let db = DB::open_cf_descriptors_read_only(&options, path, families(&cache), false).map_err(other)?;
-        Ok(RocksState { db })
+        RocksState::over(db)
+    }
+
+    fn over(db: DB) -> io::Result<Self> {
+        let state = RocksState {
+            db,
+            cache: RowCache::default(),
+            versions_start: OnceLock::new(),
+        };
+        state.place_versions().map_err(other)?;
+        Ok(state)
+    }
+
+    /// Once the feature level allows it, directs the versions after the last one in [`ROWS`] to their own family. The
+    /// boundary follows from the data, so nothing has to be moved or recorded.
+    fn place_versions(&self) -> Result<(), Fault> {
+        if self.versions_start.get().is_some() {
+            return Ok(());
+        }
+        let view = self.new_view();
+        if system::gate(&view)?.feature_level >= VERSIONS_FEATURE_LEVEL {
+            let mut start = vec![keys::KV_CHANGES];
+            view.scan(
+                &[keys::KV_CHANGES],
+                VERSIONS_END,
+                Order::Descending,
+                &mut |key, _| {
+                    start = [key, &[0]].concat();
+                    ControlFlow::Break(())
+                },
+            )?;
+            self.versions_start.get_or_init(|| start);
+        }
+        Ok(())
     }
 
     fn family(&self, name: &str) -> &ColumnFamily {
@@ -199,14 +241,21 @@ impl RocksState {
             journal: self.family(JOURNAL),
             replies: self.family(REPLIES),
             object_bytes: self.family(OBJECT_BYTES),
+            versions: self.family(VERSIONS),
+            versions_start: self.versions_start.get().map_or(VERSIONS_END, Vec::as_slice),
         }
     }
 
     fn new_view(&self) -> RocksView<'_> {
+        // The version must be no newer than the snapshot, and the families no older.
+        let version = self.cache.version();
+        let snapshot = self.db.snapshot();
         RocksView {
             db: &self.db,
             families: self.families(),
-            snapshot: self.db.snapshot(),
+            snapshot,
+            cache: &self.cache,
+            version,
         }
     }
 
@@ -258,6 +307,11 @@ impl RocksState {
         write
     }
 
+    fn land_batch(&self, batch: &Batch, waits: bool) -> Result<(), rocksdb::Error> {
+        let write = self.write_batch(batch);
+        self.cache.write(&batch.changes, || self.land(write, waits))
+    }
+
     /// Without `waits` it returns an error instead of waiting for flushes and compactions.
     fn land(&self, write: WriteBatch, waits: bool) -> Result<(), rocksdb::Error> {
         let mut options = WriteOptions::default();
@@ -288,12 +342,14 @@ impl StateDisk for RocksState {
     }
 
     fn write(&self, batch: Batch) -> io::Result<()> {
+        self.place_versions().map_err(other)?;
         // RocksDB refuses writes after a flush has run out of space, and resumes when that flush fits.
-        full_disk::retry(|| self.land(self.write_batch(&batch), true).map_err(other))
+        full_disk::retry(|| self.land_batch(&batch, true).map_err(other))
     }
 
     fn try_write(&self, batch: Batch) -> io::Result<Option<Batch>> {
-        match self.land(self.write_batch(&batch), false) {
+        self.place_versions().map_err(other)?;
+        match self.land_batch(&batch, false) {
             Ok(()) => Ok(None),
             Err(error) if error.kind() == ErrorKind::Incomplete || full_disk::is_cause_of(&error) => {
                 Ok(Some(batch))
@@ -304,7 +360,10 @@ impl StateDisk for RocksState {
 
     fn put(&self, changes: Changes) -> io::Result<()> {
         let changes: Vec<_> = changes.into_iter().collect();
-        self.land(self.rows_of(&changes), true).map_err(other)
+        let write = self.rows_of(&changes);
+        self.cache
+            .write(&changes, || self.land(write, true))
+            .map_err(other)
     }
 
     fn cut_journal(&self, floor: Revision) -> io::Result<()> {
@@ -382,6 +441,8 @@ struct RocksView<'a> {
     db: &'a DB,
     families: Families<'a>,
     snapshot: Snapshot<'a>,
+    cache: &'a RowCache,
+    version: Version,
 }
 
 fn store_fault(error: rocksdb::Error) -> Fault {
@@ -390,27 +451,48 @@ fn store_fault(error: rocksdb::Error) -> Fault {
 
 impl View for RocksView<'_> {
     fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
-        let value = self.snapshot.get_pinned_cf(self.families.of(key), key);
-        if let Some(value) = value.map_err(store_fault)? {
+        if let Some(row) = self.cache.get(self.version, key) {
+            if let Some(value) = row.value {
+                found(&value);
+            }
+            return Ok(());
+        }
+        let value = self
+            .snapshot
+            .get_pinned_cf(self.families.of(key), key)
+            .map_err(store_fault)?;
+        self.cache.add(self.version, key, value.as_deref());
+        if let Some(value) = value {
             found(&value);
         }
         Ok(())
     }
 
     fn get_many(&self, keys: &[Vec<u8>]) -> Result<Vec<Option<Vec<u8>>>, Fault> {
-        if let [key] = keys {
-            return Ok(vec![self.get(key)?]);
+        let mut values = vec![None; keys.len()];
+        let mut uncached = Vec::new();
+        for (index, key) in keys.iter().enumerate() {
+            match self.cache.get(self.version, key) {
+                Some(row) => values[index] = row.value.map(|value| value.to_vec()),
+                None => uncached.push(index),
+            }
         }
-        let mut options = ReadOptions::default();
-        options.set_snapshot(&self.snapshot);
-        let mut values = Vec::with_capacity(keys.len());
-        let family = |key: &Vec<u8>| std::ptr::from_ref(self.families.of(key));
-        for alike in keys.chunk_by(|one, other| family(one) == family(other)) {
+        let family = |index: &usize| self.families.of(&keys[*index]);
+        for alike in uncached.chunk_by(|one, other| std::ptr::eq(family(one), family(other))) {
+            if let [index] = *alike {
+                values[index] = self.get(&keys[index])?;
+                continue;
+            }
+            let mut options = ReadOptions::default();
+            options.set_snapshot(&self.snapshot);
+            let wanted = alike.iter().map(|index| &keys[*index]);
             let found = self
                 .db
-                .batched_multi_get_cf_opt(self.families.of(&alike[0]), alike, false, &options);
-            for value in found {
-                values.push(value.map_err(store_fault)?.map(|value| value.to_vec()));
+                .batched_multi_get_cf_opt(family(&alike[0]), wanted, false, &options);
+            for (&index, value) in alike.iter().zip(found) {
+                let value = value.map_err(store_fault)?;
+                self.cache.add(self.version, &keys[index], value.as_deref());
+                values[index] = value.map(|value| value.to_vec());
             }
         }
         Ok(values)
@@ -420,7 +502,7 @@ impl View for RocksView<'_> {
         // SST files never span column families: cut the range at the boundaries of those.
         let mut pieces: Vec<(&[u8], &[u8])> = Vec::new();
         let mut start = from;
-        for edge in EDGES {
+        for edge in self.families.edges() {
             if start < edge && (to.is_empty() || edge < to) {
                 pieces.push((start, edge));
                 start = edge;

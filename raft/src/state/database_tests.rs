@@ -180,3 +180,55 @@ fn a_batch_that_would_have_to_wait_is_given_back_whole() {
     let applied = state.standing().expect("reads").applied;
     assert_eq!(applied, Some(batch(2).applied));
 }
+
+#[test]
+fn versions_change_their_family_with_the_feature_level_and_stay_readable() {
+    let dir = tempfile::tempdir().expect("makes a directory");
+    let open = || RocksState::open(&dir.path().join("state")).expect("opens");
+    let write = |state: &RocksState, key: &[u8], value| {
+        state
+            .write(Batch {
+                changes: vec![(key.to_vec(), value)],
+                ..batch(1)
+            })
+            .expect("writes");
+    };
+    let key = |number| [keys::KV_CHANGES, number];
+    let check = |state: &RocksState, expected: &[u8]| {
+        let view = state.new_view();
+        let mut found = Vec::new();
+        view.scan(&[keys::KV_CHANGES], &[], Order::Ascending, &mut |_, value| {
+            found.push(value[0]);
+            ControlFlow::Continue(())
+        })
+        .expect("scans");
+        assert_eq!(found, expected);
+        for &number in expected {
+            assert_eq!(view.get(&key(number)), Ok(Some(vec![number])));
+        }
+    };
+    let state = open();
+    write(&state, &key(1), Some(vec![1]));
+    let gate = system::Gate {
+        feature_level: VERSIONS_FEATURE_LEVEL,
+        journal_floor: Revision(0),
+    };
+    write(&state, &[keys::SYSTEM, 2], Some(codec::encode(&gate)));
+    write(&state, &key(2), Some(vec![2]));
+    for (family, number) in [(ROWS, 1), (VERSIONS, 2)] {
+        assert!(
+            state
+                .db
+                .get_cf(state.family(family), key(number))
+                .expect("reads")
+                .is_some()
+        );
+    }
+    check(&state, &[1, 2]);
+    drop(state);
+    let state = open();
+    check(&state, &[1, 2]);
+    write(&state, &key(1), None);
+    drop(state);
+    check(&open(), &[2]);
+}

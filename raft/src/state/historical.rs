@@ -176,11 +176,21 @@ impl Pasts {
             let closest = closest(&kept, newest)?;
             kept.remove(closest).retire();
         }
-        let room = newest.manifest.bytes().max(KEPT_BYTES_MIN);
-        while bytes_beside(&kept, newest) > room {
+        drop(kept);
+        self.limit(newest, newest.manifest.bytes().max(KEPT_BYTES_MIN));
+        Ok(())
+    }
+
+    fn limit(&self, newest: &SnapshotHandle, bytes: u64) {
+        let mut kept = lock(&self.kept);
+        while bytes_beside(&kept, newest) > bytes {
             kept.remove(0).retire();
         }
-        Ok(())
+    }
+
+    /// The bytes of the files that only older snapshots have.
+    pub(super) fn bytes(&self, newest: &SnapshotHandle) -> u64 {
+        bytes_beside(&lock(&self.kept), newest)
     }
 
     /// While the disk is `short`, keeps nothing that only makes reads of the past faster.
@@ -335,6 +345,14 @@ pub(crate) enum CopyResult {
 }
 
 impl State {
+    /// Deletes the oldest snapshots until the others add no more than `bytes` to the newest.
+    pub(crate) fn limit_older_snapshots(&self, bytes: u64) {
+        let newest = self.current_snapshot().clone();
+        if let Some(newest) = newest {
+            self.pasts.limit(&newest, bytes);
+        }
+    }
+
     /// The revision of the base.
     pub(crate) fn base(&self) -> Revision {
         self.read(history::base_revision)

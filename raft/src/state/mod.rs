@@ -28,11 +28,13 @@ pub(crate) mod historical;
 #[cfg(test)]
 mod historical_tests;
 mod recent_hashes;
+mod row_cache;
 pub(crate) mod snapshot;
 pub(crate) mod stores;
 #[cfg(test)]
 mod tests;
 mod unfinished_blobs;
+mod usage;
 mod vacuum;
 
 pub(crate) use apply::StateStore;

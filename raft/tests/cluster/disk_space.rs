@@ -3,7 +3,7 @@
 use super::site::*;
 use onward_node::{Change, PastError, Proposal, ProposeError};
 use onward_raft::Node;
-use onward_statemachine::{Actor, Command, Outcome, Revision, history, system};
+use onward_statemachine::{Actor, Command, Outcome, Revision, history, retention, system};
 
 /// Starts the only member with so much of its disk in reserve.
 async fn start(site: &mut Site, reserve_bytes: u64) -> Node {
@@ -74,5 +74,35 @@ async fn a_leader_with_a_full_disk_hands_over() {
     .await;
     for node in nodes.into_iter().chain([full]) {
         node.abandon().await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_burst_of_writes_leaves_a_small_log_once_every_member_has_it() {
+    let mut site = Site::new(3);
+    let mut nodes = site.start_all().await;
+    let limit = async || nodes[0].reader().read(retention::settings).bytes;
+    assert!(until("the event limit of a new cluster", limit).await > 1 << 20);
+    nodes.remove(2).shutdown().await;
+    let large = "x".repeat(1 << 20);
+    for _ in 0..20 {
+        write(&nodes[0], "large", &large).await;
+    }
+    let is_small = |node: &Node| node.cluster().store_usage().unwrap().log < 4 << 20;
+    until("the follower's log to shrink", async || {
+        nodes.iter().any(is_small).then_some(())
+    })
+    .await;
+
+    nodes.push(site.start(2).await);
+    until("the leader's log to shrink", async || {
+        nodes[..2].iter().all(is_small).then_some(())
+    })
+    .await;
+    for node in nodes {
+        node.abandon().await;
+    }
+    for node in &site.start_all().await {
+        assert!(read(node, "large").await.as_ref() == Some(&large));
     }
 }

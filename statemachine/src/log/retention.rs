@@ -64,6 +64,11 @@ pub(crate) const RETENTION_KEY: u8 = 4;
 pub(crate) const SIZE_KEY: u8 = 5;
 pub(crate) const MARKS: Table<u64, Mark> = Table::new(keys::JOURNAL_MARKS, "journal_marks");
 
+/// The size limit that a new cluster gets: a tenth of the smallest of its servers' disks, in whole MiB.
+pub fn default_bytes(disk_sizes: impl Iterator<Item = u64>) -> Option<u64> {
+    Some((disk_sizes.min()? / 10).next_multiple_of(BYTES_MIN))
+}
+
 /// The settings in force.
 pub fn settings(view: &dyn View) -> Result<Retention, Fault> {
     Ok(RETENTION.get(view, &RETENTION_KEY)?.unwrap_or_default())

@@ -5,7 +5,9 @@ use super::{
     About, Blob, Imported, Oid, Pack, Removal, Settings, Storage, Swept, Tid, blobs, pack, query, segments,
     storage, unfinished,
 };
-use crate::core::{Context, Fault, Revision, Txn};
+use crate::areas;
+use crate::core::{Context, Fault, Revision, Txn, View};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,6 +117,24 @@ pub enum Event {
         storage: Storage,
         segment: segments::NewSegment,
     },
+}
+
+/// From this level on, the event log omits the data that transactions store. Its rows never change, so a past state
+/// reads them from the present one.
+const UNLOGGED_DATA_FEATURE_LEVEL: u32 = 12;
+
+/// Prepares applied events for the event log.
+pub(crate) fn drop_unlogged(view: &dyn View, events: &mut [areas::Event]) -> Result<(), Fault> {
+    for event in events {
+        if let areas::Event::Objects(
+            Event::Stored { pieces, .. } | Event::Voted { pieces, .. } | Event::Imported { pieces, .. },
+        ) = event
+            && system::gate(view)?.feature_level >= UNLOGGED_DATA_FEATURE_LEVEL
+        {
+            pieces.clear();
+        }
+    }
+    Ok(())
 }
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {

@@ -42,7 +42,7 @@ pub use blobs::{BLOB_HOLDERS, Blob, RevisionOf, blob, blob_holder, blobs, held_b
 pub(crate) use check::check;
 pub use command::{CONFLICTS_MAX, Command, Conflict, Part, Refusal, Reply, decide};
 pub use event::Event;
-pub(crate) use event::evolve;
+pub(crate) use event::{drop_unlogged, evolve};
 pub use import::{IMPORT_PATIENCE_MS, IMPORTER, Imported, Original};
 pub use pack::{Removal, SWEEP_MAX, Swept};
 pub use pending::{

@@ -69,22 +69,36 @@ impl RecordData {
 
 /// The data at `place`, of a revision of `oid`.
 pub fn data(view: &dyn View, storage: Storage, oid: Oid, place: DataLocation) -> Result<RecordData, Fault> {
+    find_data(view, storage, oid, place)?
+        .ok_or_else(|| Fault::invariant(format!("the data of object {oid} is missing at {place:?}")))
+}
+
+/// As [`data`], for a location from another state. Returns `None` if the data was packed, or if `view` was
+/// reconstructed from events that omit it.
+pub fn find_data(
+    view: &dyn View,
+    storage: Storage,
+    oid: Oid,
+    place: DataLocation,
+) -> Result<Option<RecordData>, Fault> {
     if let Some(bytes) = segments::rows(view, storage, oid, place)? {
-        return Ok(RecordData::Inline(bytes));
+        return Ok(Some(RecordData::Inline(bytes)));
     }
-    let extent = segments::EXTENTS.expect(view, &(storage, segments::data_key(oid, place)))?;
-    Ok(RecordData::InSegment(SegmentRange {
+    let Some(extent) = segments::extent(view, storage, oid, place)? else {
+        return Ok(None);
+    };
+    Ok(Some(RecordData::InSegment(SegmentRange {
         segment: segments::SEGMENTS
             .expect(view, &(storage, extent.segment))?
             .digest,
         offset: extent.offset.into(),
         length: extent.length.into(),
         digest: extent.digest,
-    }))
+    })))
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Load {
+pub enum Load<Data = RecordData> {
     /// No transaction ever wrote the object.
     Unknown,
     /// The object was created after the reader's snapshot.
@@ -101,23 +115,29 @@ pub enum Load {
         serial: Tid,
         /// Which transaction wrote it next, if one did: the revision is current until then.
         next: Option<Tid>,
-        data: RecordData,
+        data: Data,
     },
 }
 
 /// The newest revision of `oid` older than `tid`, as seen by a reader whose snapshot ends just before `tid`.
 pub fn load_before(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Load, Fault> {
-    match tid.0.checked_sub(1) {
-        Some(last) => load_at(view, storage, oid, Tid(last)),
-        None => Ok(match current(view, storage, oid)? {
-            Some(_) => Load::NotYet,
-            None => Load::Unknown,
-        }),
-    }
+    // No transaction has the ID 0.
+    load_at(view, storage, oid, Tid(tid.0.saturating_sub(1)))
 }
 
 /// The newest revision of `oid` that is not newer than `tid`, as seen by a reader whose snapshot is `tid`.
 pub fn load_at(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<Load, Fault> {
+    load_with(view, storage, oid, tid, |place| data(view, storage, oid, place))
+}
+
+/// As [`load_at`], with the data that `read` returns.
+pub fn load_with<Data>(
+    view: &dyn View,
+    storage: Storage,
+    oid: Oid,
+    tid: Tid,
+    read: impl FnOnce(DataLocation) -> Result<Data, Fault>,
+) -> Result<Load<Data>, Fault> {
     let key = (storage, oid, Newest(tid));
     let older = Range::within(&(storage, oid)).at_least(&key);
     let found = RECORDS.list(view, &older, 1)?.pop();
@@ -136,7 +156,7 @@ pub fn load_at(view: &dyn View, storage: Storage, oid: Oid, tid: Tid) -> Result<
         Payload::Bytes { place, .. } => Load::Found {
             serial,
             next,
-            data: data(view, storage, oid, place)?,
+            data: read(place)?,
         },
     })
 }

@@ -10,12 +10,18 @@ use std::io;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::sync::Mutex;
 use tokio::time::timeout;
 use uuid::Uuid;
 
 const SERVICE: &str = "data-usage";
 const DISKS_SERVICE: &str = "disks";
 const MEASURE_TIME: Duration = Duration::from_secs(2);
+/// How long a measurement of all directories may take, and how long a caller waits for it.
+const TOTAL_TIME: Duration = Duration::from_secs(20);
+const TOTAL_WAIT: Duration = Duration::from_millis(100);
+/// The next measurement waits this many times as long as the last one took.
+const TOTAL_PAUSE_FACTOR: u32 = 100;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const RESPONSE_BYTES_MAX: u32 = 1 << 20;
 
@@ -25,6 +31,9 @@ pub struct DataUsage {
     node: NodeId,
     store: Store,
     disks: Live<DiskReport>,
+    total: Live<Option<u64>>,
+    /// When `total` may be measured again. It is locked during a measurement.
+    next_total: Arc<Mutex<Instant>>,
 }
 
 impl DataUsage {
@@ -50,7 +59,30 @@ impl DataUsage {
             node,
             store,
             disks,
+            total: Live::default(),
+            next_total: Arc::new(Mutex::new(Instant::now())),
         }
+    }
+
+    /// The size of all directories on this node. A slow measurement continues in the background, for the next call.
+    pub async fn total(&self) -> Option<u64> {
+        if let Ok(mut next) = Arc::clone(&self.next_total).try_lock_owned()
+            && *next <= Instant::now()
+        {
+            let (store, total) = (self.store.clone(), self.total.clone());
+            let measuring = tokio::task::spawn_blocking(move || {
+                let began = Instant::now();
+                let usage = if store.directory().exists() {
+                    measure(store.directory(), began + TOTAL_TIME).map(|it| it.bytes)
+                } else {
+                    Some(0)
+                };
+                total.set(usage);
+                *next = Instant::now() + began.elapsed() * TOTAL_PAUSE_FACTOR;
+            });
+            let _ = timeout(TOTAL_WAIT, measuring).await;
+        }
+        *self.total.get()
     }
 
     /// `None` if the node does not respond.

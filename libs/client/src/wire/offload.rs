@@ -24,7 +24,7 @@ pub struct Offload {
     pub on_servers: Amount,
     /// The objects in the bucket that only past revisions refer to, or that await deletion.
     pub released: Amount,
-    /// The size of the offloaded ZODB data that the server's event log still contains.
+    /// An upper bound of the space that offloaded ZODB records still use in the server's event log.
     pub event_log_bytes: u64,
     /// The size of the server's cache.
     pub cache_bytes: u64,

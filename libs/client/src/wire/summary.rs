@@ -67,6 +67,27 @@ pub struct Summary {
     /// The nodes on which a disk that apps use is nearly full.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub full_nodes: Vec<u64>,
+    /// The disk space used on the server that responded. Absent for an earlier revision.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub disk_usage: Option<ServerDiskUsage>,
+}
+
+/// What uses a server's disk, besides files. Recent writes count as Raft log until the database has flushed them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct ServerDiskUsage {
+    /// The server's ID.
+    pub node: u64,
+    /// The cluster's data, including ZODB records.
+    pub state_bytes: u64,
+    /// The event log, after compression.
+    pub event_bytes: u64,
+    /// The Raft log.
+    pub raft_log_bytes: u64,
+    /// What snapshots add to the state and the event log.
+    pub snapshot_bytes: u64,
+    /// The apps' data directories, as of the last measurement; null if that is still in progress.
+    pub app_data_bytes: Option<u64>,
 }
 
 /// A problem that needs an operator's attention.

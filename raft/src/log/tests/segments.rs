@@ -234,9 +234,10 @@ fn the_last_segments_before_an_entry_are_kept() {
     }
     assert!(begins.len() > 4, "too few segments: {begins:?}");
     // The last two segments that end before the entry are kept, and the one with the entry.
-    assert_eq!(disk.start_of_kept(begins[4]), begins[2]);
-    assert_eq!(disk.start_of_kept(begins[4] - 1), begins[1]);
-    assert_eq!(disk.start_of_kept(begins[1]), 0, "there are no more");
+    assert_eq!(disk.start_of_kept(begins[4], u64::MAX), begins[2]);
+    assert_eq!(disk.start_of_kept(begins[4], 0), begins[3]);
+    assert_eq!(disk.start_of_kept(begins[4] - 1, u64::MAX), begins[1]);
+    assert_eq!(disk.start_of_kept(begins[1], u64::MAX), 0, "there are no more");
 }
 
 #[test]

@@ -81,13 +81,18 @@ impl<'a> Logged<'a> {
 
     /// Whether the row at this database key is in the logged part.
     pub fn has(&self, key: &[u8]) -> bool {
+        self.shows(key) && key.first() != Some(&keys::OBJECT_DATA)
+    }
+
+    /// A reconstructed state may lack rows of ZODB data, but those that it has are correct.
+    fn shows(&self, key: &[u8]) -> bool {
         !self.hidden.iter().any(|prefix| key.starts_with(prefix))
     }
 }
 
 impl View for Logged<'_> {
     fn find(&self, key: &[u8], found: ValueVisitor<'_>) -> Result<(), Fault> {
-        if self.has(key) {
+        if self.shows(key) {
             self.view.find(key, found)
         } else {
             Ok(())
@@ -96,7 +101,7 @@ impl View for Logged<'_> {
 
     fn scan(&self, from: &[u8], to: &[u8], order: Order, visit: Visit<'_>) -> Result<(), Fault> {
         self.view.scan(from, to, order, &mut |key, value| {
-            if self.has(key) {
+            if self.shows(key) {
                 visit(key, value)
             } else {
                 ControlFlow::Continue(())

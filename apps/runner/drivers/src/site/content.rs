@@ -3,6 +3,7 @@
 use super::Site;
 use super::file::{open, open_folder};
 use super::media_types;
+use super::respond::Accepted;
 use super::rules::{self, Rules};
 use bytes::Bytes;
 use flate2::Compression;
@@ -26,7 +27,7 @@ const WELL_KNOWN: &str = ".well-known";
 /// The endings of files that pages of earlier releases still load.
 const SCRIPTS: [&str; 6] = ["js", "mjs", "css", "wasm", "woff", "woff2"];
 /// The encodings that a build may have put beside a file, the best first, each with its ending.
-const ENCODINGS: [(&str, &str); 3] = [("br", "br"), ("zstd", "zst"), ("gzip", "gz")];
+pub(super) const ENCODINGS: [(&str, &str); 3] = [("br", "br"), ("zstd", "zst"), ("gzip", "gz")];
 /// Larger files are sent as they are.
 const COMPRESSED_MAX: u64 = 4 << 20;
 /// Smaller files fit into a packet or two uncompressed.
@@ -65,10 +66,7 @@ pub(super) struct FileMetadata {
 pub(super) struct Question {
     /// Decoded.
     pub(super) path: String,
-    /// Whether a browser opens it as a page.
-    pub(super) is_page: bool,
-    /// The encodings that the client takes.
-    pub(super) encodings: Vec<String>,
+    pub(super) accepted: Accepted,
 }
 
 /// The result of looking up a path.
@@ -117,12 +115,8 @@ impl Content {
     }
 
     pub(super) fn find(&self, question: &Question) -> io::Result<PathLookup> {
-        let Question {
-            path,
-            is_page,
-            encodings,
-        } = question;
-        let mut found = self.file(path, encodings)?;
+        let (path, accepted) = (&question.path, question.accepted);
+        let mut found = self.file(path, accepted)?;
         let ending = Path::new(path).extension().and_then(|ending| ending.to_str());
         for (earlier, until) in self
             .earlier
@@ -130,7 +124,7 @@ impl Content {
             .filter(|_| ending.is_some_and(|ending| SCRIPTS.contains(&ending)))
         {
             if matches!(found, PathLookup::Nothing) && SystemTime::now() < *until {
-                found = earlier.file(path, encodings)?;
+                found = earlier.file(path, accepted)?;
             }
         }
         let has_file = !matches!(found, PathLookup::Nothing);
@@ -145,7 +139,10 @@ impl Content {
             ),
             None if has_file => return Ok(found),
             // A name with an ending is a missing file, unless somebody opens it as a place in the app.
-            None if self.spa && !is_hidden(path) && (*is_page || ending.is_none() || path.ends_with('/')) => {
+            None if self.spa
+                && !is_hidden(path)
+                && (accepted.is_page || ending.is_none() || path.ends_with('/')) =>
+            {
                 (INDEX.to_owned(), StatusCode::OK)
             }
             None => (NOT_FOUND.to_owned(), StatusCode::NOT_FOUND),
@@ -155,7 +152,7 @@ impl Content {
             (page, status),
             (NOT_FOUND.to_owned(), StatusCode::NOT_FOUND),
         ] {
-            if let PathLookup::File(page, _) = self.file(&page, encodings)? {
+            if let PathLookup::File(page, _) = self.file(&page, accepted)? {
                 return Ok(PathLookup::File(page, status));
             }
         }
@@ -163,7 +160,7 @@ impl Content {
     }
 
     /// Resolves a path to a file, the index of a folder, or the page `NAME.html`.
-    fn file(&self, path: &str, encodings: &[String]) -> io::Result<PathLookup> {
+    fn file(&self, path: &str, accepted: Accepted) -> io::Result<PathLookup> {
         if is_hidden(path) {
             return Ok(PathLookup::Nothing);
         }
@@ -179,7 +176,7 @@ impl Content {
                 Some(_) if name == index && !is_folder => return Ok(PathLookup::Folder),
                 Some(page) => {
                     return Ok(PathLookup::File(
-                        self.encoded(&name, page, encodings)?,
+                        self.encoded(&name, page, accepted)?,
                         StatusCode::OK,
                     ));
                 }
@@ -190,12 +187,12 @@ impl Content {
     }
 
     /// A page as the build has compressed it, if the client takes that.
-    fn encoded(&self, path: &Path, page: Page, taken: &[String]) -> io::Result<Page> {
+    fn encoded(&self, path: &Path, page: Page, accepted: Accepted) -> io::Result<Page> {
         let best = page
             .known
             .encodings
             .iter()
-            .find(|(name, _)| taken.iter().any(|taken| taken == name))
+            .find(|(name, _)| accepted.allows(name))
             .copied();
         let Some((name, ending)) = best else {
             return Ok(page);

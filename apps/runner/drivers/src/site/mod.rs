@@ -8,6 +8,7 @@ mod driver;
 mod file;
 mod media_types;
 mod respond;
+mod responses;
 mod rules;
 
 use crate::tracker::Tracker;
@@ -15,10 +16,13 @@ use crate::{DriverError, Handle, InstanceId, Status};
 use content::Content;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
+use onward_node::SiteResponses;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::processes;
 use onward_statemachine::deployments::instances::Process;
+use respond::Instance;
+use responses::Responses;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -46,6 +50,7 @@ pub struct SiteDriver {
     /// The maximum number of headers that the ingress accepts in a request, before it adds its own.
     headers_max: usize,
     tracker: Tracker,
+    responses: Arc<Responses>,
     seen: Mutex<BTreeMap<InstanceId, RunningSite>>,
 }
 
@@ -102,6 +107,7 @@ impl SiteDriver {
             address,
             headers_max,
             tracker: Tracker::new(),
+            responses: Arc::default(),
             seen: Mutex::default(),
         };
         for id in instances_in(&driver.folder) {
@@ -121,6 +127,10 @@ impl SiteDriver {
             driver.see(&id, status);
         }
         driver
+    }
+
+    pub fn responses(&self) -> Arc<dyn SiteResponses> {
+        self.responses.clone()
     }
 
     fn seen(&self) -> MutexGuard<'_, BTreeMap<InstanceId, RunningSite>> {
@@ -218,7 +228,13 @@ impl SiteDriver {
                 stop: stop.clone(),
             },
         );
-        tokio::spawn(serve(listener, content, self.headers_max, stop));
+        self.responses.open(id, record.listens.port());
+        let instance = Arc::new(Instance {
+            id: id.clone(),
+            content,
+            responses: Arc::clone(&self.responses),
+        });
+        tokio::spawn(serve(listener, instance, self.headers_max, stop));
         let pid = std::process::id();
         Ok(Status::Running(Handle::from_stored(
             id.clone(),
@@ -236,6 +252,7 @@ impl SiteDriver {
         let mut seen = self.seen();
         let Some(seen) = seen.get_mut(id) else { return };
         seen.stop.cancel();
+        self.responses.close(id);
         if matches!(seen.status, Status::Running(_)) {
             seen.status = Status::Exited {
                 reason: "it was stopped".to_owned(),
@@ -249,7 +266,7 @@ impl SiteDriver {
 
 async fn serve(
     listener: tokio::net::TcpListener,
-    content: Arc<Content>,
+    instance: Arc<Instance>,
     headers_max: usize,
     stop: CancellationToken,
 ) {
@@ -263,11 +280,11 @@ async fn serve(
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
-        let (content, stop) = (Arc::clone(&content), stop.clone());
+        let (instance, stop) = (Arc::clone(&instance), stop.clone());
         tokio::spawn(async move {
             let service = service_fn(move |request| {
-                let content = Arc::clone(&content);
-                async move { Ok::<_, Infallible>(respond::respond(&content, request).await) }
+                let instance = Arc::clone(&instance);
+                async move { Ok::<_, Infallible>(instance.respond(request).await) }
             });
             let mut server = hyper::server::conn::http1::Builder::new();
             server

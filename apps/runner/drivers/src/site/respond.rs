@@ -1,7 +1,9 @@
 //! Answers of a static site, as RFC 9110 has them: conditional, in part, and compressed.
 
-use super::content::{Content, Page, PathLookup, Question};
+use super::content::{Content, ENCODINGS, Page, PathLookup, Question};
+use super::responses::{BODY_BYTES_MAX, Responses};
 use super::rules::URL_BYTES_MAX;
+use crate::InstanceId;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
@@ -24,7 +26,105 @@ const CACHED: HeaderValue = HeaderValue::from_static("public, max-age=0, must-re
 /// Limits concurrent lookups over all sites. Each takes a thread, and the first one of a file compresses it in memory.
 static LOOKUPS: Semaphore = Semaphore::const_new(16);
 
-pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incoming>) -> Response<Body> {
+/// The request headers that select a path's response.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Accepted {
+    /// Whether a browser opens the path as a page.
+    pub(super) is_page: bool,
+    /// For each of [`ENCODINGS`].
+    encodings: [bool; ENCODINGS.len()],
+}
+
+impl Accepted {
+    pub(super) fn by(asked: &HeaderMap) -> Self {
+        let text = |name| {
+            asked
+                .get(name)
+                .and_then(|value| value.to_str().ok())
+                .unwrap_or_default()
+        };
+        let mut encodings = [false; ENCODINGS.len()];
+        // A range refers to the uncompressed file.
+        let listed = if asked.contains_key(header::RANGE) {
+            ""
+        } else {
+            text(header::ACCEPT_ENCODING)
+        };
+        for encoding in listed.split(',') {
+            let (name, weight) = encoding.split_once(';').unwrap_or((encoding, ""));
+            let name = if name.trim() == "*" { "gzip" } else { name.trim() };
+            if let Some(index) = ENCODINGS
+                .iter()
+                .position(|(known, _)| name.eq_ignore_ascii_case(known))
+            {
+                encodings[index] |= !matches!(weight.trim(), "q=0" | "q=0.0" | "q=0.00" | "q=0.000");
+            }
+        }
+        Accepted {
+            is_page: text(header::ACCEPT).contains("text/html"),
+            encodings,
+        }
+    }
+
+    pub(super) fn allows(self, encoding: &str) -> bool {
+        ENCODINGS
+            .iter()
+            .zip(self.encodings)
+            .any(|((name, _), is_accepted)| is_accepted && *name == encoding)
+    }
+}
+
+/// A running site.
+pub(super) struct Instance {
+    pub(super) id: InstanceId,
+    pub(super) content: Arc<Content>,
+    pub(super) responses: Arc<Responses>,
+}
+
+impl Instance {
+    pub(super) async fn respond(&self, request: Request<Incoming>) -> Response<Body> {
+        let (uri, asked) = (request.uri().clone(), request.headers());
+        if let Some(response) = self.responses.find(
+            &self.id.app,
+            |id, _| *id == self.id,
+            request.method(),
+            uri.path(),
+            asked,
+        ) {
+            return response.map(full);
+        }
+        let accepted = Accepted::by(asked);
+        let wants_whole = request.method() == Method::GET && !asked.contains_key(header::RANGE);
+        let response = from_files(&self.content, request).await;
+        let is_small = response.extensions().get::<Small>().is_some();
+        if !wants_whole || !is_small || response.status() != StatusCode::OK {
+            return response;
+        }
+        let (head, body) = response.into_parts();
+        let body = match body.collect().await {
+            // The copy releases the larger buffer that the file was read into.
+            Ok(body) => Bytes::copy_from_slice(&body.to_bytes()),
+            Err(error) => return unreadable(&error, uri.path()),
+        };
+        self.responses
+            .add(&self.id, uri.path(), accepted, head.headers.clone(), body.clone());
+        Response::from_parts(head, full(body))
+    }
+}
+
+/// Marks a response that is small enough to stay in memory.
+#[derive(Clone)]
+struct Small;
+
+fn unreadable(error: &io::Error, path: &str) -> Response<Body> {
+    tracing::warn!(%error, path, "cannot read a static site file");
+    plain(
+        StatusCode::INTERNAL_SERVER_ERROR,
+        "cannot read the requested file\n",
+    )
+}
+
+async fn from_files(content: &Arc<Content>, mut request: Request<Incoming>) -> Response<Body> {
     if !matches!(*request.method(), Method::GET | Method::HEAD) {
         let mut response = plain(
             StatusCode::METHOD_NOT_ALLOWED,
@@ -46,14 +146,9 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
     if request.method() == Method::HEAD {
         request.headers_mut().remove(header::RANGE);
     }
-    let accepts = request
-        .headers()
-        .get(header::ACCEPT)
-        .and_then(|value| value.to_str().ok());
     let question = Question {
         path: decoded,
-        is_page: accepts.is_some_and(|types| types.contains("text/html")),
-        encodings: encodings(request.headers()),
+        accepted: Accepted::by(request.headers()),
     };
     let content = Arc::clone(content);
     let permit = LOOKUPS.acquire().await;
@@ -92,13 +187,7 @@ pub(super) async fn respond(content: &Arc<Content>, mut request: Request<Incomin
             "redirect target too long (maximum 8 KiB)\n",
         ),
         Ok(PathLookup::Nothing) => plain(StatusCode::NOT_FOUND, "not found\n"),
-        Err(error) => {
-            tracing::warn!(%error, path, "cannot read a static site file");
-            plain(
-                StatusCode::INTERNAL_SERVER_ERROR,
-                "cannot read the requested file\n",
-            )
-        }
+        Err(error) => unreadable(&error, &path),
     };
     let is_missing = response.status().is_client_error() || response.status().is_server_error();
     response.headers_mut().extend(custom_headers);
@@ -143,12 +232,15 @@ async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
         .known
         .gzip
         .clone()
-        .filter(|_| encodings(asked).iter().any(|taken| taken == "gzip"));
+        .filter(|_| Accepted::by(asked).allows("gzip"));
     let tag = match &gzip {
         Some(_) => format!("\"{}-gzip\"", page.known.tag),
         None => format!("\"{}\"", page.known.tag),
     };
     let mut response = Response::new(full(Bytes::new()));
+    if gzip.as_ref().map_or(page.size as usize, Bytes::len) <= BODY_BYTES_MAX {
+        response.extensions_mut().insert(Small);
+    }
     let headers = response.headers_mut();
     headers.insert(header::ETAG, text(&tag));
     headers.insert(header::CACHE_CONTROL, CACHED);
@@ -205,22 +297,8 @@ fn text(text: &str) -> HeaderValue {
     HeaderValue::try_from(text).expect("tags, types and numbers are ASCII")
 }
 
-/// The encodings that a client takes; none for a part, which is one of the file as it is.
-fn encodings(asked: &HeaderMap) -> Vec<String> {
-    let all = asked
-        .get(header::ACCEPT_ENCODING)
-        .filter(|_| !asked.contains_key(header::RANGE));
-    let all = all.and_then(|value| value.to_str().ok()).unwrap_or_default();
-    let taken = all.split(',').filter_map(|encoding| {
-        let (name, weight) = encoding.split_once(';').unwrap_or((encoding, ""));
-        let refused = matches!(weight.trim(), "q=0" | "q=0.0" | "q=0.00" | "q=0.000");
-        (!refused).then(|| name.trim().replace('*', "gzip").to_ascii_lowercase())
-    });
-    taken.collect()
-}
-
 /// Whether the client has this already.
-fn is_known(asked: &HeaderMap, tag: &str) -> bool {
+pub(super) fn is_known(asked: &HeaderMap, tag: &str) -> bool {
     let known = asked
         .get(header::IF_NONE_MATCH)
         .and_then(|value| value.to_str().ok());
