@@ -126,15 +126,7 @@ bench_profile := $(if $(QUICK),quick,release)
 bench: ## Run the benchmarks and update their results in docs/ (ONLY=fleet: one part; QUICK=1: smoke test)
 	@scripts/install-deps build
 	@$(cargo) build --profile $(bench_profile) --locked --package onward --package onward-bench
-ifneq ($(ONLY),fleet)
-	@. scripts/env; etcd=$$(scripts/install-etcd || true); \
-		"$$target/$(bench_profile)/onward-bench" --onward "$$target/$(bench_profile)/onward" $${etcd:+--etcd "$$etcd"} \
-		--python "$$(scripts/install-test-zodb)" \
-		$(if $(QUICK),--quick,--write docs/benchmarks/report.md) $(if $(ONLY),--only $(ONLY))
-endif
-ifeq ($(filter-out fleet,$(ONLY)),)
-	@. scripts/env; scripts/bench-fleet "$$target/$(bench_profile)" $(if $(QUICK),--quick,--write docs/benchmarks.md)
-endif
+	@. scripts/env; QUICK=$(QUICK) scripts/bench "$$target/$(bench_profile)" $$(tr , " " <<<"$(ONLY)")
 
 .PHONY: reference
 reference: ## Regenerate the pages in docs/reference, and pin new definitions in tests/contract

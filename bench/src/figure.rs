@@ -18,7 +18,7 @@ const NAME_HEIGHT: f64 = 15.0;
 /// The approximate number of ticks on an axis.
 const TICKS: f64 = 5.0;
 
-const STYLE: &str = "
+pub const STYLE: &str = "
 text{font:13px system-ui,'DejaVu Sans',sans-serif;fill:#1f2328}
 .title{font-weight:600;font-size:15px}
 .paper{fill:#ffffff}
@@ -347,7 +347,7 @@ fn put(svg: &mut String, arguments: std::fmt::Arguments<'_>) {
     writeln!(svg, "{arguments}").expect("a string takes all that is written to it");
 }
 
-fn escaped(text: &str) -> String {
+pub fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
         .replace('>', "&gt;")

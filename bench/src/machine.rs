@@ -129,11 +129,9 @@ pub fn write_between_markers(path: &Path, text: &str) -> Result<()> {
     const BEGIN: &str = "<!-- bench: begin -->\n";
     const END: &str = "<!-- bench: end -->\n";
     let page = fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
-    let marked = |marker: &str| {
-        page.find(marker)
-            .with_context(|| format!("{} has no line `{}`", path.display(), marker.trim()))
-    };
-    let (begin, end) = (marked(BEGIN)? + BEGIN.len(), marked(END)?);
+    let missing = |marker: &str| format!("{} has no line `{}`", path.display(), marker.trim());
+    let begin = page.find(BEGIN).with_context(|| missing(BEGIN))? + BEGIN.len();
+    let end = begin + page[begin..].find(END).with_context(|| missing(END))?;
     let mut file = fs::File::create(path)?;
     write!(file, "{}{text}{}", &page[..begin], &page[end..])?;
     Ok(())

@@ -1,6 +1,7 @@
 //! `make bench`: compares Onward with etcd in one run on one machine, and measures its other performance targets.
 
 mod client;
+mod comparisons;
 mod disk;
 mod figure;
 mod fill;
@@ -47,7 +48,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
     onward-bench --render docs/benchmarks/report.md")]
 struct Options {
     /// Path to a release build of `onward`
-    #[arg(long, value_name = "FILE", required_unless_present = "render")]
+    #[arg(long, value_name = "FILE", required_unless_present_any = ["render", "render_comparisons"])]
     onward: Option<PathBuf>,
     /// Path to `etcd`, as printed by scripts/install-etcd. If omitted, etcd is not measured
     #[arg(long, value_name = "FILE")]
@@ -64,6 +65,9 @@ struct Options {
     /// Regenerate this Markdown report from its stored data, without measuring
     #[arg(long, value_name = "FILE", conflicts_with_all = ["onward", "write"])]
     render: Option<PathBuf>,
+    /// Regenerate the tables and the chart of this page from the samples of scripts/bench
+    #[arg(long, value_name = "FILE", exclusive = true)]
+    render_comparisons: Option<PathBuf>,
     /// Measure these parts only
     #[arg(long, value_name = "PART,PART", value_delimiter = ',')]
     only: Vec<Part>,
@@ -135,6 +139,9 @@ async fn main() -> ExitCode {
 async fn run(options: &Options) -> Result<()> {
     if let Some(page) = &options.render {
         return Report::read(page)?.write(page);
+    }
+    if let Some(page) = &options.render_comparisons {
+        return comparisons::write(page);
     }
     let programs = options.programs()?;
     let dir = match &options.dir {
