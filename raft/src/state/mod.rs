@@ -59,8 +59,8 @@ use snapshot::{Listing, Manifest, SnapshotFile, SnapshotHandle};
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::AtomicBool;
 use std::sync::atomic::Ordering::{Acquire, Relaxed, Release};
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use stores::Stores;
 use tokio::time::Instant;
@@ -75,6 +75,8 @@ pub(crate) struct State {
     stores: Arc<dyn Stores>,
     generation: RwLock<Arc<Generation>>,
     snapshot: Mutex<Option<SnapshotHandle>>,
+    /// Its size, for the consensus thread: the lock is held while old snapshots are deleted.
+    snapshot_bytes: AtomicU64,
     /// The files of the last snapshot and newer SST files, with their generation. Their checksums are of when they
     /// were first listed: if the disk changes a file later, that is damage, and the file is not passed on in a
     /// snapshot.
@@ -173,6 +175,7 @@ impl State {
                 retired: AtomicBool::new(false),
                 damage: Mutex::default(),
             })),
+            snapshot_bytes: newest.as_ref().map_or(0, |it| it.manifest.bytes()).into(),
             snapshot: Mutex::new(newest),
             checked: Mutex::new(checked),
             applied: watch::Sender::new(applied),
@@ -336,8 +339,7 @@ impl State {
 
     /// The size of the newest snapshot, in bytes; 0 before there is one.
     pub(crate) fn snapshot_bytes(&self) -> u64 {
-        let current = self.current_snapshot();
-        current.as_ref().map_or(0, |snapshot| snapshot.manifest.bytes())
+        self.snapshot_bytes.load(Relaxed)
     }
 
     /// Makes a snapshot the current one; the previous one is kept for reading the past. If a later snapshot was
@@ -352,6 +354,7 @@ impl State {
         let (older, newest) = if overtaken {
             (Some(new.clone()), current.clone())
         } else {
+            self.snapshot_bytes.store(new.manifest.bytes(), Relaxed);
             (current.replace(new.clone()), Some(new.clone()))
         };
         match (older, newest) {
