@@ -166,18 +166,15 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
     assert!(request(&cluster, POOL, "ipxe?serial=S1&mac=52:54:00:00:00:02", None).contains("in conflict"));
     assert!(boot(&cluster, OWN, "S2").contains("in conflict"));
     assert!(request(&cluster, OWN, "ipxe/S1", None).contains("in conflict"));
+    assert!(boot(&cluster, OWN, "").contains("in conflict"));
     assert_eq!(phase(&cluster), "armed");
     assert!(boot(&cluster, OWN, "S1").contains("ERASE"));
 
-    assert!(boot(&cluster, OWN, "S2").contains("in conflict"));
+    // The card has moved to a board without identifiers.
+    assert!(boot(&cluster, OWN, "Default%20string").contains("in conflict"));
     assert!(request(&cluster, OWN, "report/S1?wiped", Some(Value::Null)).contains("in conflict"));
     told(&cluster, "machine resolve S1");
-    for path in [
-        "report/S1?wiped=failed",
-        "report/S1?failed=frozen",
-        "report/S1?wiped",
-        "report/S1",
-    ] {
+    for path in ["report/S1?wiped=", "report/S1?wiped", "report/S1"] {
         request(&cluster, OWN, path, Some(Value::Null));
     }
     assert_eq!(phase(&cluster), "failed");

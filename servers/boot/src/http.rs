@@ -431,6 +431,8 @@ async fn make(
         let state = machine.status.state;
         let reason = if material.is_paused {
             "this was paused by a restore of the cluster; see `onward recovery status`".to_owned()
+        } else if machine.status.reason.is_empty() {
+            "no reason given".to_owned()
         } else {
             machine.status.reason
         };

@@ -14,6 +14,9 @@ use onward_statemachine::machines::progress::Stage;
 use onward_statemachine::machines::provisioning::{self, Phase, Report};
 use onward_statemachine::machines::registry::{self, Machine, Serial, State as Life};
 
+/// An empty value may be an unset variable, so it is a failure like any other value.
+const WIPED: [&str; 5] = ["wiped", "wiped=1", "wiped=true", "wiped=yes", "wiped=ok"];
+
 /// Accepts a report: the machine is ready or, with `?failed=WHY`, has failed; with `?wiped`, it has wiped its disks.
 /// cloud-init's `phone_home` or `curl -X POST` sends it.
 pub(crate) async fn report(
@@ -47,6 +50,14 @@ pub(crate) async fn report(
             why
         }
     });
+    let wiped = Vec::from_iter(
+        query
+            .split('&')
+            .filter(|pair| pair.split('=').next() == Some("wiped")),
+    );
+    let unclear = wiped.iter().find(|pair| !WIPED.contains(&&*pair.to_lowercase()));
+    let failed = failed.or(unclear.map(|pair| format!("the machine reported `{pair}` instead of `wiped`")));
+    let says_wiped = !wiped.is_empty() && failed.is_none();
     let stage = if failed.is_some() {
         Stage::Failed
     } else {
@@ -59,12 +70,6 @@ pub(crate) async fn report(
         ..Observation::default()
     };
     note(&node, &node.allowance, stage, observation);
-    let says_wiped = query
-        .split('&')
-        .map(|pair| pair.split_once('=').unwrap_or((pair, "")))
-        .any(|(name, value)| {
-            name == "wiped" && ["", "1", "true", "yes", "ok"].contains(&&*value.to_lowercase())
-        });
     record_outcome(&node, &machine, failed.clone(), says_wiped).await?;
     let is_wiped = says_wiped
         && node.reader.read(|view| {
@@ -93,7 +98,7 @@ async fn record_outcome(
     says_wiped: bool,
 ) -> Result<(), Refusal> {
     let serial = machine.serial.clone();
-    if says_wiped {
+    if says_wiped || (failure.is_some() && machine.status.state == Life::Retiring) {
         // Another server may have started the task.
         node.reader
             .barrier(Freshness::Linearizable)

@@ -61,6 +61,13 @@ impl Firmware {
         }
     }
 
+    /// Whether `known` has identifiers, and none of them can be compared with these.
+    fn lacks_all_of(&self, known: &Firmware) -> bool {
+        let has_serials = self.serial.is_some() && known.serial.is_some();
+        let has_uuids = self.uuid.is_some() && known.uuid.is_some();
+        *known != Firmware::default() && !has_serials && !has_uuids
+    }
+
     fn serial_differs(&self, other: &Firmware) -> bool {
         self.serial
             .as_ref()
@@ -157,26 +164,32 @@ pub fn resolve(
         None
     };
     // These are common in an inventory that is merely incomplete, so they matter only while a task is at stake.
-    let doubt =
-        if is_new_serial && registry::host_name(view, &machine.serial)? != Some(machine.serial.folded()) {
-            Some(format!(
-                "a boot request has its MAC address or UUID, but the serial `{serial}`"
-            ))
-        } else if known.differs(&reported) {
-            Some(format!(
-                "a boot request has its serial or MAC address, but the UUID {}",
-                reported.uuid.unwrap_or_default()
-            ))
-        } else if let Some(address) = claim.address
-            && by_mac.is_empty()
-            && !is_own_address
-        {
-            Some(format!(
-                "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
-            ))
-        } else {
-            None
-        };
+    let doubt = if is_new_serial
+        && registry::host_name(view, &machine.serial)? != Some(machine.serial.folded())
+    {
+        Some(format!(
+            "a boot request has its MAC address or UUID, but the serial `{serial}`"
+        ))
+    } else if known.differs(&reported) {
+        Some(format!(
+            "a boot request has its serial or MAC address, but the UUID {}",
+            reported.uuid.unwrap_or_default()
+        ))
+    } else if is_from_firmware && claim.address.is_some() && reported.lacks_all_of(&record.firmware) {
+        Some(
+            "a boot request has its MAC address, but neither the serial nor the UUID that it reported before"
+                .to_owned(),
+        )
+    } else if let Some(address) = claim.address
+        && by_mac.is_empty()
+        && !is_own_address
+    {
+        Some(format!(
+            "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
+        ))
+    } else {
+        None
+    };
     Ok(match (contradiction, doubt) {
         (None, Some(_)) if record.active_task().is_none() => Resolution::Match(machine, None),
         (Some(detail), _) | (None, Some(detail)) => Resolution::Conflict(
@@ -188,12 +201,17 @@ pub fn resolve(
             },
         ),
         (None, None) => {
-            let is_complete = reported.clone().or(record.firmware.clone()) == reported;
-            let ends_conflict = record.blocking_conflict().is_some() && is_complete;
-            let is_news = record.firmware.clone().or(reported.clone()) != record.firmware;
+            let is_news = match record.blocking_conflict() {
+                // Leaving out a disputed identifier does not settle the dispute.
+                Some(conflict) => {
+                    reported.clone().or(record.firmware.clone()) == reported
+                        && (reported.serial.is_some() || conflict.reported.serial.is_none())
+                }
+                None => record.firmware.clone().or(reported.clone()) != record.firmware,
+            };
             Resolution::Match(
                 machine,
-                (is_from_firmware && is_own_address && (is_news || ends_conflict)).then_some(reported),
+                (reported != Firmware::default() && is_own_address && is_news).then_some(reported),
             )
         }
     })
