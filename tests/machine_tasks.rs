@@ -164,6 +164,8 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
 
     told(&cluster, "machine wipe S1 --yes --no-wait");
     assert!(request(&cluster, POOL, "ipxe?serial=S1&mac=52:54:00:00:00:02", None).contains("in conflict"));
+    assert!(boot(&cluster, POOL, "").contains("in conflict"));
+    assert!(boot(&cluster, POOL, "&uuid=5d4c4544-9234-4a10-8057-b4c04f563226").contains("unknown UUID"));
     assert!(boot(&cluster, OWN, "S2").contains("in conflict"));
     assert!(request(&cluster, OWN, "ipxe/S1", None).contains("in conflict"));
     assert!(boot(&cluster, OWN, "").contains("in conflict"));
@@ -173,7 +175,8 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
     // The card has moved to a board without identifiers.
     assert!(boot(&cluster, OWN, "Default%20string").contains("in conflict"));
     assert!(request(&cluster, OWN, "report/S1?wiped", Some(Value::Null)).contains("in conflict"));
-    told(&cluster, "machine resolve S1");
+    told(&cluster, "machine resolve S1 --accept");
+    assert!(boot(&cluster, OWN, "Default%20string").contains("ERASE"));
     for path in ["report/S1?wiped=", "report/S1?wiped", "report/S1"] {
         request(&cluster, OWN, path, Some(Value::Null));
     }

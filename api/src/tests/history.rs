@@ -359,11 +359,11 @@ async fn past_zodb_data_is_read_from_the_present_until_it_is_packed() {
         site.propose(json!({"System": {"RaiseFeatureLevel": {"level": level}}}))
             .await;
         propose("OpenStorage", json!({"name": "1"})).await;
-        let metadata = json!({"user": "", "description": "", "extension": ""});
+        let metadata = json!({"user": [], "description": [], "extension": []});
         let ballot = json!({"metadata": metadata, "tid": tid, "ops": [{"Store": {"oid": "1", "read": read, "data": 0}}], "blobs": []});
         propose(
             "Vote",
-            json!({"storage": 0, "owner": 1, "pieces": [{"data": 0, "bytes": data}], "ballot": ballot}),
+            json!({"storage": 0, "owner": 1, "pieces": [{"data": 0, "bytes": data.as_bytes()}], "ballot": ballot}),
         )
         .await;
         propose("Finish", json!({"storage": 0, "transaction": revision().await})).await;

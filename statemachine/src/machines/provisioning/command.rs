@@ -214,7 +214,9 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             let (Machine { serial, .. }, record) = find(view, &serial)?;
             record.conflict.map(|it| Event::Identified {
                 serial,
-                firmware: if accept {
+                firmware: if accept && it.is_blocking && it.reported.lacks_all_of(&record.firmware) {
+                    it.reported
+                } else if accept {
                     it.reported.or(record.firmware)
                 } else {
                     record.firmware

@@ -2,6 +2,7 @@
 //!
 //! The inventory's key is not always the firmware's serial: imports use host names, and the nodes of a chassis share a serial.
 
+use super::Kind;
 use super::query::get;
 use crate::core::{Fault, View};
 use crate::machines::registry::{self, MacAddress, Machine, Serial};
@@ -62,7 +63,7 @@ impl Firmware {
     }
 
     /// Whether `known` has identifiers, and none of them can be compared with these.
-    fn lacks_all_of(&self, known: &Firmware) -> bool {
+    pub(super) fn lacks_all_of(&self, known: &Firmware) -> bool {
         let has_serials = self.serial.is_some() && known.serial.is_some();
         let has_uuids = self.uuid.is_some() && known.uuid.is_some();
         *known != Firmware::default() && !has_serials && !has_uuids
@@ -164,32 +165,45 @@ pub fn resolve(
         None
     };
     // These are common in an inventory that is merely incomplete, so they matter only while a task is at stake.
-    let doubt = if is_new_serial
-        && registry::host_name(view, &machine.serial)? != Some(machine.serial.folded())
-    {
-        Some(format!(
-            "a boot request has its MAC address or UUID, but the serial `{serial}`"
-        ))
-    } else if known.differs(&reported) {
-        Some(format!(
-            "a boot request has its serial or MAC address, but the UUID {}",
-            reported.uuid.unwrap_or_default()
-        ))
-    } else if is_from_firmware && claim.address.is_some() && reported.lacks_all_of(&record.firmware) {
-        Some(
+    let doubt =
+        if is_new_serial && registry::host_name(view, &machine.serial)? != Some(machine.serial.folded()) {
+            Some(format!(
+                "a boot request has its MAC address or UUID, but the serial `{serial}`"
+            ))
+        } else if known.differs(&reported) {
+            Some(format!(
+                "a boot request has its serial or MAC address, but the UUID {}",
+                reported.uuid.unwrap_or_default()
+            ))
+        } else if is_from_firmware && claim.address.is_some() && reported.lacks_all_of(&record.firmware) {
+            Some(
             "a boot request has its MAC address, but neither the serial nor the UUID that it reported before"
                 .to_owned(),
         )
-    } else if let Some(address) = claim.address
-        && by_mac.is_empty()
-        && !is_own_address
-    {
-        Some(format!(
-            "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
-        ))
-    } else {
-        None
-    };
+        } else if let (None, Some(uuid), None) = (&reported.serial, reported.uuid, known.uuid)
+            && record.active_task().is_some_and(|task| task.kind == Kind::Wipe)
+        {
+            Some(format!(
+                "a boot request has its MAC address, but no serial and the unknown UUID {uuid}"
+            ))
+        } else if let Some(address) = claim.address
+            && !is_own_address
+            && record.conflict.is_some()
+            && reported == Firmware::default()
+        {
+            Some(format!(
+                "a boot request from {address} has no serial or UUID from the firmware"
+            ))
+        } else if let Some(address) = claim.address
+            && by_mac.is_empty()
+            && !is_own_address
+        {
+            Some(format!(
+                "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
+            ))
+        } else {
+            None
+        };
     Ok(match (contradiction, doubt) {
         (None, Some(_)) if record.active_task().is_none() => Resolution::Match(machine, None),
         (Some(detail), _) | (None, Some(detail)) => Resolution::Conflict(
