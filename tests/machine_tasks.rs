@@ -135,7 +135,7 @@ fn a_discovered_machine_is_installed_from_the_console_and_not_wiped_with_its_dat
     eventually("the retirement is held", || {
         cluster
             .ok(&words("alarm list"))
-            .contains("only data of the deleted app `web`")
+            .contains("only data of deleted apps (`web`)")
     });
     assert!(told(&cluster, &format!("node remove {node} --yes")).contains("only data of these deleted apps"));
 }

@@ -149,18 +149,19 @@ fn retire(
         return Ok(());
     };
     let Workload { movable, with_data } = Workload::of(view, node)?;
+    let deleted = data::deleted_apps_on(view, node)?;
     if !with_data.is_empty() {
         plan.alarms.push(SiteAlarm::RetiringWithData {
             serial: serial.to_string(),
             node,
             apps: with_data,
         });
-    } else if let Some(app) = data::deleted_apps_on(view, node)?.pop_first() {
+    } else if !deleted.is_empty() {
         // Once the agent is removed, nothing would hold up a later wipe.
-        plan.alarms.push(SiteAlarm::RetiringWithDeletedApp {
+        plan.alarms.push(SiteAlarm::RetiringWithDeletedApps {
             serial: serial.to_string(),
             node,
-            app,
+            apps: deleted,
         });
     } else if movable.is_empty() || !agent.is_ready() {
         plan.commands.push(agents::removal(node));

@@ -147,11 +147,11 @@ alarms! {
             .command(", or give it up with ", format!("node remove {node} --leave-data"))
     }
 
-    /// A retiring machine stores the data of a deleted app.
-    RetiringWithDeletedApp { serial: String, node: NodeId, app: Name }
-    ("retirement", "machines", Warning, "machines.md#retire-and-wipe-a-machine") {
-        about(Machine, serial, format!("machine `{serial}` is not retired yet, because it has the only data of the deleted app `{app}`"))
-            .command("; delete the directories that are shown by ", format!("app data list {app}"))
+    /// A retiring machine stores the data of deleted apps.
+    RetiringWithDeletedApps { serial: String, node: NodeId, apps: BTreeSet<Name> }
+    ("retirement", "machines", Warning, "machines.md#retire-and-wipe-a-machine", naming apps) {
+        about(Machine, serial, format!("machine `{serial}` is not retired yet, because it has the only data of deleted apps ({})", listed(apps)))
+            .command("; to delete their directories, see ", "app data delete --help")
             .command(", or give them up with ", format!("node remove {node}"))
     }
 
