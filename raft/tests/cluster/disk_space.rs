@@ -102,7 +102,11 @@ async fn a_burst_of_writes_leaves_a_small_log_once_every_member_has_it() {
     for node in nodes {
         node.abandon().await;
     }
-    for node in &site.start_all().await {
+    let nodes = site.start_all().await;
+    for node in &nodes {
         assert!(read(node, "large").await.as_ref() == Some(&large));
+    }
+    for node in nodes {
+        node.abandon().await;
     }
 }
