@@ -33,6 +33,7 @@ use onward_runner_host::data::Store;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::logs::with_output;
+use onward_runner_host::processes::{self, Pid};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Process;
 use serde::{Deserialize, Serialize};
@@ -119,6 +120,16 @@ impl Record {
             "cannot write the state file for container {}",
             self.container
         )))
+    }
+
+    /// Whether the container is known to have exited, without asking the engine.
+    fn has_exited(&self) -> bool {
+        let process = Pid {
+            pid: self.pid,
+            start_ticks: self.start_ticks,
+        };
+        self.ended.is_some()
+            || (self.host.starts_with("unix:") && self.start_ticks != 0 && !processes::lives(process))
     }
 
     fn status(&self, id: &InstanceId) -> Status {
@@ -380,8 +391,44 @@ pub(super) async fn stop_kept(
         let record = Record::read(&id.home(folder))?;
         let engine = Engine::new(Some(record.host.clone()));
         let data = Store::new(PathBuf::new());
-        let driver = ContainerDriver::new(engine, folder.to_owned(), data, record.scope);
-        Some(async move { driver.stop_container(&id, grace).await })
+        let driver = ContainerDriver::new(engine, folder.to_owned(), data, record.scope.clone());
+        Some(async move {
+            match driver.stop_container(&id, grace).await {
+                // An engine never restarts these containers.
+                Err(DriverError::Engine(EngineError::Silent { .. })) if record.has_exited() => Ok(()),
+                stopped => stopped,
+            }
+        })
     });
     futures::future::try_join_all(stops).await.map(|_| ())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn without_its_engine_a_container_counts_as_stopped_only_if_its_process_is_gone() {
+        let directory = tempfile::tempdir().unwrap();
+        let id = InstanceId::parse("web/1/3@103").unwrap();
+        let home = id.home(directory.path());
+        std::fs::create_dir_all(&home).unwrap();
+        let own = processes::identify(std::process::id()).unwrap();
+        for (start_ticks, is_stopped) in [(own.start_ticks, false), (0, false), (own.start_ticks + 1, true)] {
+            let record = Record {
+                host: format!("unix://{}/none", directory.path().display()),
+                container: "web".to_owned(),
+                scope: "cluster/1/".to_owned(),
+                address: None,
+                pid: own.pid,
+                start_ticks,
+                ended: None,
+                check: None,
+                group: None,
+            };
+            record.write(&home).unwrap();
+            let stopped = stop_kept(directory.path(), vec![id.clone()], Duration::ZERO).await;
+            assert_eq!(stopped.is_ok(), is_stopped, "{stopped:?}");
+        }
+    }
 }
