@@ -239,6 +239,16 @@ fn the_journal_is_kept_by_size_and_age() {
         assert_eq!(status, 200);
     }
 
+    let status: Value = serde_json::from_slice(&cluster.cli(&["status", "-o", "json"]).stdout).expect("JSON");
+    assert!(
+        status["disk_usage"]["raft_log_bytes"].as_u64() >= Some(2_000_000),
+        "{status}"
+    );
+    let shown = String::from_utf8(cluster.cli(&["status"]).stdout).expect("text");
+    for part in ["state", ", events", "raft log", ", snapshots", "app data"] {
+        assert!(shown.contains(part), "{shown}");
+    }
+
     cluster.ok(&["event", "retention", "--age", "1s", "--bytes", "none"]);
     let young = put(&cluster, node, "young", "1");
     eventually("what is too old goes", || {

@@ -1,7 +1,7 @@
 //! `onward event`: the journal.
 
 use crate::shell::{
-    Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples, moment, printable,
+    Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples, moment, printable, size,
 };
 use chrono::{DateTime, Local};
 use clap::Args;
@@ -226,9 +226,7 @@ fn told_limits(retention: &wire::Retention) -> (String, String) {
     let age = retention
         .age_ms
         .map_or_else(|| "unlimited".to_owned(), |ms| format!("{} s", ms.div_ceil(1000)));
-    let bytes = retention
-        .bytes
-        .map_or_else(|| "unlimited".to_owned(), |bytes| format!("{bytes} bytes"));
+    let bytes = retention.bytes.map_or_else(|| "unlimited".to_owned(), size);
     (age, bytes)
 }
 
@@ -239,7 +237,7 @@ fn view(state: &wire::JournalState) -> Details {
         .field("maximum size", bytes)
         .field("oldest revision", state.oldest)
         .field("oldest event", Cell::maybe(state.oldest_at.map(exact)))
-        .field("size in bytes", Cell::maybe(state.bytes))
+        .field("size", Cell::maybe(state.bytes.map(size)))
 }
 
 /// The most events of one revision in a table that is not wide: a manifest makes hundreds of them.
