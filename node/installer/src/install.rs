@@ -12,6 +12,7 @@ use anyhow::{Context, Result};
 use onward_statemachine::machines::provisioning::{Disk, Kind, Report};
 use std::fs;
 use std::path::Path;
+use uuid::Uuid;
 
 pub(crate) const TARGET: &str = "/target";
 pub(crate) const LUKS_NAME: &str = "onward";
@@ -20,6 +21,7 @@ const PARTITIONS: &str = "label: gpt\nsize=1MiB, type=21686148-6449-6E6F-744E-65
 const ESP: u32 = 2;
 const BOOT: u32 = 3;
 const LVM: u32 = 4;
+const BOOT_UUID_PREFIX: u64 = u64::from_be_bytes(*b"onwardbt");
 
 /// Runs a line in which no word has a space.
 fn tool(line: &str) -> Result<()> {
@@ -97,10 +99,12 @@ pub(crate) fn install(session: &Session, job: &Job, disks: &[Disk]) -> Result<()
     }
 
     step("copying the system")?;
-    for (device, path) in [(format!("/dev/{group}/system"), ""), (boot.clone(), "/boot")] {
-        tool(&format!("mkfs.ext4 -q -F {device}"))?;
-        mount(&device, path)?;
-    }
+    // A reinstallation keeps this UUID. The boot loader of a disk that has replaced one of the mirror still looks for it.
+    let boot_uuid = Uuid::from_u64_pair(BOOT_UUID_PREFIX, plan.layout.0).to_string();
+    tool(&format!("mkfs.ext4 -q -F /dev/{group}/system"))?;
+    tool(&format!("mkfs.ext4 -q -F -U {boot_uuid} {boot}"))?;
+    mount(&format!("/dev/{group}/system"), "")?;
+    mount(&boot, "/boot")?;
     mount(&format!("/dev/{group}/data"), "/data")?;
     tool(&format!(
         "unsquashfs -quiet -no-progress -data-queue 32 -frag-queue 32 -force -dest {TARGET} /run/onward/system.squashfs"
@@ -115,7 +119,7 @@ pub(crate) fn install(session: &Session, job: &Job, disks: &[Disk]) -> Result<()
     };
     let volumes = Volumes {
         group,
-        boot_uuid: uuid(&boot)?,
+        boot_uuid,
         luks_uuid: plan.key_generation.map(|_| uuid(&container)).transpose()?,
     };
     configuration::write(session, job, &volumes)?;
