@@ -275,8 +275,8 @@ fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, 
     Ok(accepted)
 }
 
-/// Has the same effect as `evolve` on each event. All replicas of an app share one row, which is written only once for a run of
-/// events about them.
+/// Has the same effect as `evolve` on each event. All replicas of an app share one row, and all keys share the timeline. Such a
+/// row is written only once for a run of events.
 fn evolve_all(txn: &mut Txn<'_>, ctx: &Context, events: &[Event]) -> Result<(), Fault> {
     fn of_instances(event: &Event) -> Option<&instances::Event> {
         match event {
@@ -284,14 +284,20 @@ fn evolve_all(txn: &mut Txn<'_>, ctx: &Context, events: &[Event]) -> Result<(), 
             _ => None,
         }
     }
-    let is_run = |a: &Event, b: &Event| {
-        of_instances(a)
-            .zip(of_instances(b))
-            .is_some_and(|(a, b)| a.app() == b.app())
+    fn of_key(event: &Event) -> Option<&kv::Event> {
+        match event {
+            Event::Kv(event) if event.key().is_some() => Some(event),
+            _ => None,
+        }
+    }
+    let is_run = |a: &Event, b: &Event| match (a, b) {
+        (Event::Instances(a), Event::Instances(b)) => a.app() == b.app(),
+        _ => of_key(a).is_some() && of_key(b).is_some(),
     };
     for run in events.chunk_by(is_run) {
         match run {
             [event] => evolve(txn, ctx, event)?,
+            [Event::Kv(_), ..] => kv::write_all(txn, ctx, run.iter().filter_map(of_key))?,
             _ => instances::evolve_all(txn, ctx, run.iter().filter_map(of_instances))?,
         }
     }

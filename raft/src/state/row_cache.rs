@@ -38,6 +38,14 @@ struct Rows {
     writes_in_progress: usize,
 }
 
+impl Rows {
+    fn remove(&mut self, key: &[u8]) {
+        if let Some(row) = self.by_key.remove(key) {
+            self.bytes -= ROW_BYTES + key.len() + length(row.value.as_deref());
+        }
+    }
+}
+
 #[derive(Default)]
 pub(super) struct RowCache(RwLock<Rows>);
 
@@ -101,7 +109,11 @@ impl RowCache {
         let mut rows = self.rows_mut();
         rows.writes_in_progress += 1;
         for change in changes.iter().filter(|(key, _)| is_cached(key)) {
-            if let Some(row) = rows.by_key.get_mut(&change.0[..]) {
+            let key = &change.0[..];
+            if key[0] == keys::KV {
+                // Most keys are not read again soon, and a cache that they fill no longer fits the processor's.
+                rows.remove(key);
+            } else if let Some(row) = rows.by_key.get_mut(key) {
                 row.since = HIDDEN;
                 hidden.push(change);
             }
@@ -123,7 +135,7 @@ impl RowCache {
                         since: rows.version,
                     };
                 }
-                _ => drop(rows.by_key.remove(&key[..])),
+                _ => rows.remove(key),
             }
         }
         written
@@ -136,8 +148,12 @@ mod tests {
 
     #[test]
     fn a_view_never_gets_a_row_that_its_snapshot_may_not_have() {
+        check_writes([keys::KV_LEASES, 1], Some(2));
+        check_writes([keys::KV, 1], None);
+    }
+
+    fn check_writes(key: [u8; 2], after_write: Option<u8>) {
         let cache = RowCache::default();
-        let key = [keys::KV, 1];
         let read = |at| {
             cache
                 .get(at, &key)
@@ -156,7 +172,7 @@ mod tests {
         };
         cache.write(&change(2), write).unwrap();
         cache.add(before, &key, Some(&[1]));
-        assert_eq!((read(before), read(cache.version())), (None, Some(2)));
+        assert_eq!((read(before), read(cache.version())), (None, after_write));
 
         cache.write(&change(3), || Err(())).unwrap_err();
         assert_eq!(read(cache.version()), None);

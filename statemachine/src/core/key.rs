@@ -133,11 +133,15 @@ pub fn encode_bytes(value: &[u8], out: &mut Vec<u8>) {
 
 /// The encoding of `value` without its terminator: a bound that every byte string beginning with it shares.
 pub fn encode_bytes_prefix(value: &[u8], out: &mut Vec<u8>) {
-    let mut pieces = value.split(|byte| *byte == 0);
-    out.extend_from_slice(pieces.next().unwrap_or_default());
-    for piece in pieces {
-        out.extend_from_slice(&[0, 0xff]);
-        out.extend_from_slice(piece);
+    if !value.contains(&0) {
+        return out.extend_from_slice(value);
+    }
+    out.reserve(2 * value.len());
+    for &byte in value {
+        out.push(byte);
+        if byte == 0 {
+            out.push(0xff);
+        }
     }
 }
 

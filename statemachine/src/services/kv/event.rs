@@ -66,9 +66,9 @@ impl Event {
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     match event {
-        Event::Put { key, value } => write(txn, ctx, key, Some((value, None))),
-        Event::PutLeased { key, value, lease } => write(txn, ctx, key, Some((value, Some(*lease)))),
-        Event::Deleted { key } => write(txn, ctx, key, None),
+        Event::Put { .. } | Event::PutLeased { .. } | Event::Deleted { .. } => {
+            write_all(txn, ctx, std::iter::once(event))
+        }
         Event::RetentionShortened { prefix } => retention::shortened(txn, prefix),
         Event::RetentionRestored { prefix, entries } => retention::restored(txn, prefix, entries),
         Event::Unlogged(event) => match *event {
@@ -89,26 +89,36 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     }
 }
 
-/// Puts or deletes a key.
-fn write(
+/// Has the same effect as [`evolve`] on each event, all of which have [a key](Event::key).
+pub(crate) fn write_all<'a>(
     txn: &mut Txn<'_>,
     ctx: &Context,
-    key: &Key,
-    new: Option<(&Vec<u8>, Option<LeaseId>)>,
+    events: impl Iterator<Item = &'a Event>,
 ) -> Result<(), Fault> {
-    let previous = PAIRS.get(txn, &key.0)?;
-    let current = new.map(|(value, lease)| Pair {
-        value: value.clone(),
-        created: previous.as_ref().map_or(ctx.revision, |pair| pair.created),
-        modified: ctx.revision,
-        version: previous.as_ref().map_or(0, |pair| pair.version) + 1,
-        lease,
-    });
-    match &current {
-        Some(pair) => PAIRS.put(txn, &key.0, pair),
-        None => PAIRS.delete(txn, &key.0),
+    let mut recorder = versions::Recorder::begin(txn)?;
+    for event in events {
+        let (key, new) = match event {
+            Event::Put { key, value } => (key, Some((value, None))),
+            Event::PutLeased { key, value, lease } => (key, Some((value, Some(*lease)))),
+            Event::Deleted { key } => (key, None),
+            _ => return Err(Fault::invariant("an event without a key is among the writes")),
+        };
+        let previous = PAIRS.get(txn, &key.0)?;
+        let current = new.map(|(value, lease)| Pair {
+            value: value.clone(),
+            created: previous.as_ref().map_or(ctx.revision, |pair| pair.created),
+            modified: ctx.revision,
+            version: previous.as_ref().map_or(0, |pair| pair.version) + 1,
+            lease,
+        });
+        match &current {
+            Some(pair) => PAIRS.put(txn, &key.0, pair),
+            None => PAIRS.delete(txn, &key.0),
+        }
+        let lease = |pair: &Option<Pair>| pair.as_ref().and_then(|pair| pair.lease);
+        leases::move_key(txn, key, lease(&previous), lease(&current))?;
+        recorder.record(txn, ctx, key, previous, current)?;
     }
-    let lease = |pair: &Option<Pair>| pair.as_ref().and_then(|pair| pair.lease);
-    leases::move_key(txn, key, lease(&previous), lease(&current))?;
-    versions::record(txn, ctx, key, previous, current)
+    recorder.finish(txn);
+    Ok(())
 }

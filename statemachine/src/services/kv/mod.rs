@@ -23,8 +23,8 @@ pub mod versions;
 
 pub(crate) use check::check;
 pub use command::{Command, decide};
-pub(crate) use event::evolve;
 pub use event::{Event, Unlogged};
+pub(crate) use event::{evolve, write_all};
 pub use query::{get, page, range};
 pub use refusal::{Refusal, TxnPart};
 pub(crate) use types::TABLES;

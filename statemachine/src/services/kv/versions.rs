@@ -311,39 +311,52 @@ pub(super) fn pruned(txn: &mut Txn<'_>) -> Result<(), Fault> {
     update(txn, |timeline| timeline.pruned = last.unwrap_or(timeline.pruned))
 }
 
-/// Records a change, if versions are recorded. Several changes of a key in one revision become one.
-pub(super) fn record(
-    txn: &mut Txn<'_>,
-    ctx: &Context,
-    key: &Key,
-    previous: Option<Pair>,
-    current: Option<Pair>,
-) -> Result<(), Fault> {
-    let Some(mut timeline) = TIMELINE
-        .get(txn, &())?
-        .filter(|timeline| timeline.started.is_some())
-    else {
-        return Ok(());
-    };
-    let row = (ctx.revision.0, key.0.clone());
-    let earlier = if timeline.head == ctx.revision {
-        CHANGES.get(txn, &row)?
-    } else {
-        (timeline.head, timeline.head_changes) = (ctx.revision, 0);
-        None
-    };
-    let previous = earlier.map_or(previous, |earlier| earlier.previous);
-    if current.is_none() && previous.is_some() {
-        DELETIONS.put(txn, &(key.0.clone(), ctx.revision.0), &());
+/// Records the changes of one revision, if versions are recorded. The timeline is read and written once for all of them.
+pub(super) struct Recorder(Option<Timeline>);
+
+impl Recorder {
+    pub(super) fn begin(view: &dyn View) -> Result<Self, Fault> {
+        let timeline = TIMELINE.get(view, &())?;
+        Ok(Recorder(timeline.filter(|timeline| timeline.started.is_some())))
     }
-    let change = Change {
-        at: ctx.now,
-        ordinal: timeline.head_changes,
-        previous,
-        current,
-    };
-    CHANGES.put(txn, &row, &change);
-    timeline.head_changes += 1;
-    TIMELINE.put(txn, &(), &timeline);
-    Ok(())
+
+    /// Several changes of a key in one revision become one.
+    pub(super) fn record(
+        &mut self,
+        txn: &mut Txn<'_>,
+        ctx: &Context,
+        key: &Key,
+        mut previous: Option<Pair>,
+        current: Option<Pair>,
+    ) -> Result<(), Fault> {
+        let Some(timeline) = &mut self.0 else {
+            return Ok(());
+        };
+        let row = (ctx.revision.0, key.0.clone());
+        if timeline.head != ctx.revision {
+            (timeline.head, timeline.head_changes) = (ctx.revision, 0);
+        } else if previous.as_ref().is_none_or(|pair| pair.modified == ctx.revision)
+            && let Some(earlier) = CHANGES.get(txn, &row)?
+        {
+            previous = earlier.previous;
+        }
+        if current.is_none() && previous.is_some() {
+            DELETIONS.put(txn, &(key.0.clone(), ctx.revision.0), &());
+        }
+        let change = Change {
+            at: ctx.now,
+            ordinal: timeline.head_changes,
+            previous,
+            current,
+        };
+        CHANGES.put(txn, &row, &change);
+        timeline.head_changes += 1;
+        Ok(())
+    }
+
+    pub(super) fn finish(self, txn: &mut Txn<'_>) {
+        if let Some(timeline) = &self.0 {
+            TIMELINE.put(txn, &(), timeline);
+        }
+    }
 }
