@@ -153,12 +153,16 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
         &cluster,
         &format!("boot template set wipe --type ipxe -l state=retiring -f {template}"),
     );
-    assert!(
-        !cluster
-            .cli(&["machine", "wipe", "-l", "", "--yes", "--no-wait"])
-            .status
-            .success()
-    );
+    for command in [&["wipe"][..], &["power", "off"]] {
+        let output = cluster.cli(&[&["machine"], command, &["-l", "", "--yes"]].concat());
+        assert!(String::from_utf8_lossy(&output.stderr).contains("the selector is empty"));
+        assert!(!output.status.success());
+    }
+    let update = format!("boot template set wipe --type ipxe -f {template}");
+    told(&cluster, &update);
+    assert!(!boot(&cluster, OWN, "").contains("ERASE"));
+    let widened = cluster.cli(&words(&format!("{update} -l role=worker")));
+    assert!(String::from_utf8_lossy(&widened.stderr).contains("machines in service"));
     told(&cluster, "machine retire S1 --yes");
     assert!(!boot(&cluster, OWN, "").contains("ERASE"));
 
@@ -175,7 +179,9 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
     // The card has moved to a board without identifiers.
     assert!(boot(&cluster, OWN, "Default%20string").contains("in conflict"));
     assert!(request(&cluster, OWN, "report/S1?wiped", Some(Value::Null)).contains("in conflict"));
-    told(&cluster, "machine resolve S1 --accept");
+    assert!(told(&cluster, "machine resolve S1 --accept --yes").contains("task retry S1"));
+    assert!(!boot(&cluster, OWN, "Default%20string").contains("ERASE"));
+    told(&cluster, "machine task retry S1 --yes --no-wait");
     assert!(boot(&cluster, OWN, "Default%20string").contains("ERASE"));
     for path in ["report/S1?wiped=", "report/S1?wiped", "report/S1"] {
         request(&cluster, OWN, path, Some(Value::Null));
@@ -196,6 +202,37 @@ fn only_the_right_machine_gets_a_wipe_template_and_only_while_its_task_stands() 
     told(&cluster, "machine task retry S1 --yes --no-wait");
     told(&cluster, "machine task cancel S1");
     assert!(!boot(&cluster, OWN, "S1").contains("ERASE"));
+}
+
+#[test]
+fn a_mac_address_alone_gets_a_wipe_template_only_after_its_board_is_accepted() {
+    let cluster = Cluster::start(1);
+    told(&cluster, "network set lab 127.68.0.0/24");
+    told(
+        &cluster,
+        &format!(
+            "machine register S1 --name s1 --rack 1 --role worker --interface eth0={MAC},127.68.0.{OWN}"
+        ),
+    );
+    let template = cluster.file("wipe.ipxe", "#!ipxe\necho ERASE\n");
+    told(
+        &cluster,
+        &format!("boot template set wipe --type ipxe -l state=retiring -f {template}"),
+    );
+    // A boot that is refused must not establish the board's identity.
+    told(&cluster, "machine retire S1 --yes");
+    assert!(boot(&cluster, OWN, "OTHER").contains("it is retiring"));
+    told(&cluster, "machine wipe S1 --yes --no-wait");
+    assert!(boot(&cluster, OWN, "OTHER").contains("unconfirmed serial"));
+    told(&cluster, "machine resolve S1");
+    assert!(boot(&cluster, OWN, "Default%20string").contains("no serial or UUID"));
+    told(&cluster, "machine resolve S1 --accept --yes");
+    told(&cluster, "machine task retry S1 --yes --no-wait");
+    assert!(boot(&cluster, OWN, "Default%20string").contains("ERASE"));
+    assert!(told(&cluster, "machine task list").contains("has requested its wipe template"));
+    assert!(boot(&cluster, OWN, "OTHER").contains("in conflict"));
+    told(&cluster, "machine resolve S1 --accept --yes");
+    assert!(told(&cluster, "machine task retry S1 --yes --no-wait").contains("board with serial OTHER"));
 }
 
 #[test]

@@ -38,6 +38,9 @@ pub struct Resolve {
     /// Record the reported serial and UUID as this machine's own, for example after its mainboard was replaced
     #[arg(long)]
     accept: bool,
+    /// Skip the confirmation prompt of --accept
+    #[arg(short, long)]
+    yes: bool,
 }
 
 pub(super) fn summary(hardware: &Hardware) -> String {
@@ -148,14 +151,25 @@ pub(super) async fn specs(session: &mut Session<'_>, Get { serial }: Get) -> Res
     })
 }
 
-pub(super) async fn resolve(session: &mut Session<'_>, Resolve { serial, accept }: Resolve) -> Result {
-    let conflict = session.client.provisioning_get(&serial).await?.value.conflict;
-    let conflict =
-        conflict.ok_or_else(|| Failure::Refused(format!("machine `{serial}` has no identity conflict")))?;
+pub(super) async fn resolve(session: &mut Session<'_>, Resolve { serial, accept, yes }: Resolve) -> Result {
+    let before = session.client.provisioning_get(&serial).await?.value;
+    let conflict = before
+        .conflict
+        .ok_or_else(|| Failure::Refused(format!("machine `{serial}` has no identity conflict")))?;
+    if accept {
+        let what = format!("accept this as machine {serial}: {}", printable(&conflict));
+        session.output.confirm(&what, yes)?;
+    }
     let done = session
         .client
         .machine_resolve(&serial, &Resolution { accept })
         .await?;
+    let task = session.client.provisioning_get(&serial).await?.value.task;
+    if task.is_some_and(|task| task.phase == "failed") {
+        session.output.message(&format!(
+            "its task has failed; to run it on this hardware, run `onward machine task retry {serial}`"
+        ));
+    }
     let how = if accept { "accepted" } else { "dismissed" };
     session.output.done(&done, |_| {
         format!("{how} for machine {serial}: {}", printable(&conflict))

@@ -53,6 +53,9 @@ pub struct Switch {
 }
 
 pub(super) async fn power(session: &mut Session<'_>, arguments: Switch) -> Result {
+    if arguments.action != Action::Status {
+        arguments.machines.refuse_empty_selector()?;
+    }
     let serials = arguments.machines.serials(session).await?;
     if arguments.action != Action::Status {
         let name = arguments.action.to_possible_value();

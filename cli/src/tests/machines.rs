@@ -63,6 +63,10 @@ fn what_cannot_be_taken_back_is_confirmed() {
 #[test]
 fn a_boot_template_that_would_fail_is_set_with_a_warning() {
     let server = Server::start(|request| {
+        if request.method == "GET" {
+            let problem = json!({"type": "", "title": "", "status": 404, "code": "boot_template_not_found", "detail": ""});
+            return Some(Answer::json(404, &problem));
+        }
         let warning = "boot template `a`, line 2, for machine `S1`: undefined value";
         Some(Answer::json(
             200,

@@ -6,7 +6,7 @@ use crate::core::{Fault, Millis, Revision, View, every};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, pushes};
 use crate::machines::registry::{self, Machine, Selector, Serial, State};
-use crate::machines::{boots, power, reboots};
+use crate::machines::{boots, power, provisioning, reboots};
 use crate::teams;
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -202,6 +202,14 @@ impl fmt::Display for Work {
 
 /// Whether the retirement or the reinstallation that a machine's state asks for is paused.
 pub fn pauses_machine(view: &dyn View, machine: &Machine) -> Result<bool, Fault> {
+    // A restore fails every task, so an active wipe was confirmed afterwards.
+    let record = provisioning::get(view, &machine.serial)?;
+    if record
+        .active_task()
+        .is_some_and(|task| task.kind == provisioning::Kind::Wipe)
+    {
+        return Ok(false);
+    }
     Work::of_machine(machine).map_or(Ok(false), |work| is_paused(view, &work))
 }
 

@@ -31,6 +31,8 @@ codes!(netboot::Refusal {
     NotFound => 404 "boot_template_not_found",
     /// The boot template is not at the expected revision.
     RevisionMismatch => 412 "boot_template_revision_mismatch",
+    /// The change would serve a wipe template to machines in service.
+    Unguarded => 409 "boot_template_unguarded",
 });
 
 fn name(event: &netboot::Event) -> &str {

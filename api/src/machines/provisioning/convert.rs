@@ -84,9 +84,12 @@ pub(super) fn task(view: &dyn View, serial: &Serial, task: provisioning::Task) -
         text: it.text,
         output: it.output,
     };
+    let firmware = provisioning::get(view, serial)?.firmware;
     Ok(Task {
         serial: serial.0.clone(),
         name: registry::host_name(view, serial)?,
+        firmware_serial: firmware.serial,
+        firmware_uuid: firmware.uuid.filter(|it| !it.is_nil()).map(|it| it.to_string()),
         id: task.id.0,
         kind: task.kind.to_string(),
         phase: task.phase.to_string(),

@@ -71,17 +71,12 @@ pub struct Set {
     /// `makes`)
     #[arg(long = "type", alias = "makes", value_name = "TYPE")]
     makes: String,
-    /// Apply the template to machines that match this selector [default: all machines]
+    /// Apply the template to machines that match this selector [default: its current selector, or all machines]
     #[arg(short = 'l', long, value_name = "SELECTOR")]
     selector: Vec<String>,
-    /// If several templates match a machine, the one with the highest priority is used
-    #[arg(
-        long,
-        value_name = "NUMBER",
-        default_value_t = 0,
-        allow_negative_numbers = true
-    )]
-    priority: i32,
+    /// If several templates match a machine, the one with the highest priority is used [default: its current priority, or 0]
+    #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
+    priority: Option<i32>,
     /// The template file; `-` reads standard input
     #[arg(short, long, value_name = "FILE")]
     file: PathBuf,
@@ -200,11 +195,22 @@ async fn render(session: &mut Session<'_>, Render { serial, kind }: Render) -> R
 
 async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     let name = arguments.name;
+    // An installer that lost its selector to a forgotten flag would erase the machines in service.
+    let (mut selector, mut priority) = match session.client.boot_template_get(&name).await {
+        Ok(found) => (found.value.selector, found.value.priority),
+        // The request below reports an invalid name or a missing permission.
+        Err(error) if error.problem().is_some_and(|problem| problem.status < 500) => (String::new(), 0),
+        Err(error) => return Err(error.into()),
+    };
+    if !arguments.selector.is_empty() {
+        selector = arguments.selector.join(",");
+    }
+    priority = arguments.priority.unwrap_or(priority);
     let spec = Spec {
         name: name.clone(),
         makes: arguments.makes,
-        selector: arguments.selector.join(","),
-        priority: arguments.priority,
+        selector,
+        priority,
         body: documents::read_text(session.output, &arguments.file)?,
     };
     for warning in warnings(session, &spec).await? {

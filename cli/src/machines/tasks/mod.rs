@@ -63,6 +63,17 @@ fn machine_of(task: &Task) -> &str {
     task.name.as_ref().unwrap_or(&task.serial)
 }
 
+/// The board that a task's machine is known to have.
+fn board(task: &Task) -> Option<String> {
+    let serial = task
+        .firmware_serial
+        .as_ref()
+        .map(|serial| format!("serial {serial}"));
+    let uuid = task.firmware_uuid.as_ref().map(|uuid| format!("UUID {uuid}"));
+    let both = Vec::from_iter(serial.into_iter().chain(uuid));
+    (!both.is_empty()).then(|| printable(&both.join(" and ")))
+}
+
 pub(super) fn describe(disk: &Disk) -> String {
     let kinds = Vec::from_iter(disk.content.iter().filter_map(|it| it.split(' ').next()));
     let content = if kinds.is_empty() {
@@ -127,6 +138,7 @@ async fn get(
             .field("task", &task.kind)
             .field("phase", format!("{} since {}", task.phase, exact(task.since)))
             .field("failure", Cell::maybe(task.failure.as_ref()))
+            .field("board", Cell::maybe(board(task)))
             .field("by", &task.by)
             .field("reason", &task.reason)
             .field("start before", exact(task.expires_at))

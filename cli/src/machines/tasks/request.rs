@@ -203,6 +203,9 @@ pub(in crate::machines) async fn create(
 pub(super) fn confirm(session: &mut Session<'_>, tasks: &[Task], yes: bool) -> Result {
     for task in tasks {
         let mut line = |text: &str| session.output.message(&format!("{}: {text}", machine_of(task)));
+        if let Some(board) = super::board(task) {
+            line(&format!("is the board with {board}"));
+        }
         match task.kind.as_str() {
             _ if task.image.is_none() => line("will boot your wipe template, which decides what to erase"),
             // Their names and content may have changed since they were confirmed.

@@ -44,6 +44,10 @@ pub struct Task {
     pub serial: String,
     /// The machine's host name.
     pub name: Option<String>,
+    /// The serial number that is recorded for the machine's firmware.
+    pub firmware_serial: Option<String>,
+    /// The UUID that is recorded for the machine's firmware.
+    pub firmware_uuid: Option<String>,
     /// The revision of the request or the last retry.
     pub id: u64,
     /// `inspect`, `install`, `reinstall`, `rescue` or `wipe`.

@@ -5,7 +5,8 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, NameError, Properties, Revision, Stop, View, check_label,
 };
 use crate::log::system::FEATURE_LEVEL_OLDEST;
-use crate::machines::registry::{Selector, SelectorError};
+use crate::machines::provisioning;
+use crate::machines::registry::{Selector, SelectorError, State};
 use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,6 +90,11 @@ pub enum Refusal {
         /// The current revision; 0 if the template does not exist.
         actual: Revision,
     },
+    #[error(
+        "boot template `{name}` wipes retiring machines, and the new selector would serve it to machines in service; \
+         include `state=retiring`, or delete the template first"
+    )]
+    Unguarded { name: String },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -117,6 +123,13 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             ..
         } => {
             check_content(name, selector, body)?;
+            let is_guarded = |selector: &Selector| selector.requires("state", State::Retiring.name());
+            if current.as_ref().is_some_and(|it| is_guarded(&it.selector))
+                && !is_guarded(selector)
+                && provisioning::is_enabled(view)?
+            {
+                return refuse(Refusal::Unguarded { name: name.clone() });
+            }
             let same = match &current {
                 None if query::full(view)? => return refuse(Refusal::TooMany),
                 None => false,

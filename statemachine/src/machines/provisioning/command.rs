@@ -214,10 +214,8 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             let (Machine { serial, .. }, record) = find(view, &serial)?;
             record.conflict.map(|it| Event::Identified {
                 serial,
-                firmware: if accept && it.is_blocking && it.reported.lacks_all_of(&record.firmware) {
-                    it.reported
-                } else if accept {
-                    it.reported.or(record.firmware)
+                firmware: if accept {
+                    accepted(it, record.firmware)
                 } else {
                     record.firmware
                 },
@@ -268,6 +266,21 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
         .then_some(Event::Forgotten { serial }),
     };
     Ok(Accepted::events(Vec::from_iter(event)))
+}
+
+/// The identifiers of a machine once an operator has accepted those in a conflict.
+fn accepted(conflict: Conflict, known: Firmware) -> Firmware {
+    let is_other_board = conflict.is_blocking && !conflict.reported.is_comparable(&known);
+    let firmware = if is_other_board {
+        conflict.reported
+    } else {
+        conflict.reported.or(known)
+    };
+    if firmware == Firmware::default() {
+        Firmware::ANONYMOUS
+    } else {
+        firmware
+    }
 }
 
 fn requested(view: &dyn View, machine: Machine, mut task: Task) -> Result<Event, Fault> {

@@ -57,7 +57,17 @@ pub(crate) fn follow_ups(view: &dyn View, command: &Any) -> Result<Vec<Any>, Fau
                 && task.phase.is_open()
             {
                 match report {
-                    Report::Started { .. } => commands.extend(end_power_order(view, &machine, &task, None)?),
+                    Report::Started { .. } => {
+                        commands.extend(end_power_order(view, &machine, &task, None)?);
+                        // A template reports no steps, and the last one would still be the advice to restart the machine.
+                        if task.plan.image.is_none() {
+                            let step = Report::Step {
+                                text: "the machine has requested its wipe template".to_owned(),
+                                output: String::new(),
+                            };
+                            commands.push(step.of(serial, task.id));
+                        }
+                    }
                     Report::Failed { .. } | Report::Restored => commands.extend(end_power_order(
                         view,
                         &machine,
@@ -81,6 +91,16 @@ pub(crate) fn follow_ups(view: &dyn View, command: &Any) -> Result<Vec<Any>, Fau
                     }
                     _ => {}
                 }
+            }
+        }
+        // The service image checks the disks, but a template would wipe whichever hardware is accepted.
+        Any::Provisioning(Command::ResolveConflict { serial, accept: true }) => {
+            if let Some((_, record)) = find(view, serial)?
+                && record.conflict.is_some()
+                && let Some(task) = record.active_task().filter(|task| task.plan.image.is_none())
+            {
+                let reason = "the machine's identity changed after the wipe was confirmed".to_owned();
+                commands.push(Report::Failed { reason }.of(serial, task.id));
             }
         }
         Any::Provisioning(Command::Cancel { serial }) => {

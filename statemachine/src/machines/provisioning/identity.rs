@@ -5,7 +5,7 @@
 use super::Kind;
 use super::query::get;
 use crate::core::{Fault, View};
-use crate::machines::registry::{self, MacAddress, Machine, Serial};
+use crate::machines::registry::{self, MacAddress, Machine, Serial, State};
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 use uuid::Uuid;
@@ -39,6 +39,12 @@ fn is_same_uuid(a: Uuid, b: Uuid) -> bool {
 }
 
 impl Firmware {
+    /// Records that an operator has accepted a board without identifiers. No request has this UUID, which is a placeholder.
+    pub(super) const ANONYMOUS: Firmware = Firmware {
+        serial: None,
+        uuid: Some(Uuid::nil()),
+    };
+
     /// Leaves out placeholders.
     pub fn new(serial: Option<&str>, uuid: Option<Uuid>) -> Self {
         let is_real = |serial: &Serial| {
@@ -62,11 +68,11 @@ impl Firmware {
         }
     }
 
-    /// Whether `known` has identifiers, and none of them can be compared with these.
-    pub(super) fn lacks_all_of(&self, known: &Firmware) -> bool {
-        let has_serials = self.serial.is_some() && known.serial.is_some();
-        let has_uuids = self.uuid.is_some() && known.uuid.is_some();
-        *known != Firmware::default() && !has_serials && !has_uuids
+    /// Whether both have a serial or a UUID, or `known` was accepted for having neither.
+    pub(super) fn is_comparable(&self, known: &Firmware) -> bool {
+        (self.serial.is_some() && known.serial.is_some())
+            || (self.uuid.is_some() && known.uuid.is_some())
+            || (*self == Firmware::default() && *known == Firmware::ANONYMOUS)
     }
 
     fn serial_differs(&self, other: &Firmware) -> bool {
@@ -164,46 +170,63 @@ pub fn resolve(
     } else {
         None
     };
+    let is_booting = is_from_firmware && claim.address.is_some();
+    let has_registered_serial = reported.serial.is_some() && serial.folded() == machine.serial.folded();
+    let is_recognized = has_registered_serial || reported.is_comparable(&known);
+    let is_keyed_by_name = registry::host_name(view, &machine.serial)? == Some(machine.serial.folded());
     // These are common in an inventory that is merely incomplete, so they matter only while a task is at stake.
-    let doubt =
-        if is_new_serial && registry::host_name(view, &machine.serial)? != Some(machine.serial.folded()) {
-            Some(format!(
-                "a boot request has its MAC address or UUID, but the serial `{serial}`"
-            ))
-        } else if known.differs(&reported) {
-            Some(format!(
-                "a boot request has its serial or MAC address, but the UUID {}",
-                reported.uuid.unwrap_or_default()
-            ))
-        } else if is_from_firmware && claim.address.is_some() && reported.lacks_all_of(&record.firmware) {
-            Some(
+    let doubt = if is_new_serial && !is_keyed_by_name {
+        Some(format!(
+            "a boot request has its MAC address or UUID, but the serial `{serial}`"
+        ))
+    } else if known.differs(&reported) {
+        Some(format!(
+            "a boot request has its serial or MAC address, but the UUID {}",
+            reported.uuid.unwrap_or_default()
+        ))
+    } else if is_booting
+        && record.firmware != Firmware::default()
+        && !reported.is_comparable(&record.firmware)
+    {
+        Some(
             "a boot request has its MAC address, but neither the serial nor the UUID that it reported before"
                 .to_owned(),
         )
-        } else if let (None, Some(uuid), None) = (&reported.serial, reported.uuid, known.uuid)
-            && record.active_task().is_some_and(|task| task.kind == Kind::Wipe)
-        {
-            Some(format!(
-                "a boot request has its MAC address, but no serial and the unknown UUID {uuid}"
-            ))
-        } else if let Some(address) = claim.address
-            && !is_own_address
-            && record.conflict.is_some()
-            && reported == Firmware::default()
-        {
-            Some(format!(
-                "a boot request from {address} has no serial or UUID from the firmware"
-            ))
-        } else if let Some(address) = claim.address
-            && by_mac.is_empty()
-            && !is_own_address
-        {
-            Some(format!(
-                "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
-            ))
-        } else {
-            None
-        };
+    } else if let (None, Some(uuid), None) = (&reported.serial, reported.uuid, known.uuid)
+        && record.active_task().is_some_and(|task| task.kind == Kind::Wipe)
+    {
+        Some(format!(
+            "a boot request has its MAC address, but no serial and the unknown UUID {uuid}"
+        ))
+    } else if let Some(address) = claim.address
+        && !is_own_address
+        && record.conflict.is_some()
+        && reported == Firmware::default()
+    {
+        Some(format!(
+            "a boot request from {address} has no serial or UUID from the firmware"
+        ))
+    } else if let Some(address) = claim.address
+        && by_mac.is_empty()
+        && !is_own_address
+    {
+        Some(format!(
+            "a boot request from {address} has its serial or UUID, but none of its MAC or IP addresses"
+        ))
+    } else if is_booting
+        && !is_recognized
+        && record.active_task().is_some_and(|task| task.plan.image.is_none())
+    {
+        // A template checks no disks, and a network card can move.
+        Some(match &reported.serial {
+            Some(serial) => {
+                format!("a boot request has its MAC address, but the unconfirmed serial `{serial}`")
+            }
+            None => "a boot request has its MAC address, but no serial or UUID".to_owned(),
+        })
+    } else {
+        None
+    };
     Ok(match (contradiction, doubt) {
         (None, Some(_)) if record.active_task().is_none() => Resolution::Match(machine, None),
         (Some(detail), _) | (None, Some(detail)) => Resolution::Conflict(
@@ -223,9 +246,12 @@ pub fn resolve(
                 }
                 None => record.firmware.clone().or(reported.clone()) != record.firmware,
             };
+            // A wipe trusts what is recorded here. A MAC address suffices only if the inventory has no serial to check.
+            let is_leaving = matches!(machine.status.state, State::Retiring | State::Retired);
+            let is_trusted = is_own_address && (is_recognized || (is_keyed_by_name && !is_leaving));
             Resolution::Match(
                 machine,
-                (reported != Firmware::default() && is_own_address && is_news).then_some(reported),
+                (reported != Firmware::default() && is_trusted && is_news).then_some(reported),
             )
         }
     })

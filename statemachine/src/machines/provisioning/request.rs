@@ -152,7 +152,7 @@ pub(super) fn task(
                 "it is retired, so it gets no wipe template; set its state to `uninitialized` first",
             ));
         }
-        Kind::Wipe if plan.image.is_none() => {
+        Kind::Wipe if plan.image.is_none() && request.disk_hints.is_empty() => {
             return Err(impossible(
                 "no iPXE template with the selector `state=retiring` matches it, and there is no service image; run `onward boot image build`",
             ));
