@@ -165,7 +165,11 @@ pub(super) async fn resolve(session: &mut Session<'_>, Resolve { serial, accept,
         .machine_resolve(&serial, &Resolution { accept })
         .await?;
     let task = session.client.provisioning_get(&serial).await?.value.task;
-    if task.is_some_and(|task| task.phase == "failed") {
+    if !accept {
+        session
+            .output
+            .message("if that board is the right one, boot it again and run this command with --accept");
+    } else if task.is_some_and(|task| task.phase == "failed") {
         session.output.message(&format!(
             "its task has failed; to run it on this hardware, run `onward machine task retry {serial}`"
         ));

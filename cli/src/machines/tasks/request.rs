@@ -205,6 +205,10 @@ pub(super) fn confirm(session: &mut Session<'_>, tasks: &[Task], yes: bool) -> R
         let mut line = |text: &str| session.output.message(&format!("{}: {text}", machine_of(task)));
         if let Some(board) = super::board(task) {
             line(&format!("is the board with {board}"));
+        } else if task.image.is_none() {
+            line(
+                "has no recorded serial or UUID; a board without the registered serial needs `onward machine resolve --accept`",
+            );
         }
         match task.kind.as_str() {
             _ if task.image.is_none() => line("will boot your wipe template, which decides what to erase"),
