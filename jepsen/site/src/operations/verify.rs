@@ -19,9 +19,18 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
 /// An automatic verification may have found a backup that was spoiled on purpose.
 pub async fn clear_alarm(site: &Site<'_>, app: &App) -> anyhow::Result<()> {
     let is_clear = async || {
-        site.run(&app.command("verify")).await;
+        let verified = site.run(&app.command("verify")).await;
+        // A backup from a moment in which the database was starting is a copy of its files, which cannot be verified.
+        if verified.stderr.contains("file copies") {
+            back_up::insist(site, app).await.ok();
+        }
         let listed = site.query(&format!("addons?app={}", app.name)).await;
-        listed.is_ok_and(|listed| listed["addons"][0]["health"] != "degraded")
+        listed.is_ok_and(|listed| {
+            let addon = &listed["addons"][0];
+            // The crashes that faults have caused are reported for ten minutes.
+            let reason = addon["health_reason"].as_str().unwrap_or_default();
+            addon["health"] != "degraded" || (verified.is_ok() && reason.contains("has crashed repeatedly"))
+        })
     };
     site.expect("the add-on is healthy again", is_clear).await
 }
