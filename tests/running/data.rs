@@ -101,6 +101,46 @@ fn scheduled_backups_take_what_a_command_of_the_app_writes() {
 }
 
 #[test]
+fn a_backup_of_a_starting_app_waits_for_its_dump_command() {
+    let cluster = Cluster::start(1);
+    let gated = RUN.replace(
+        "exec",
+        r#"while test -e "$DATA_DIR/hold"; do sleep 0.1; done; exec"#,
+    );
+    declare(
+        &cluster,
+        "web",
+        &[
+            &gated,
+            "backup:",
+            r#"  run: date >"$DATA_DIR/backup/dump""#,
+            "  restore: 'true'",
+        ],
+    );
+    Source::new().deploy(&cluster, "web");
+    ask(&cluster, "web/keep/word");
+    home(&cluster, "web");
+    let data = json(&cluster, "app get web")["data"]["path"].clone();
+    let hold = format!("{}/hold", data.as_str().expect("a path"));
+    std::fs::write(&hold, "").expect("writable");
+    told(&cluster, "app stop web");
+    let has_rollout_in = |step: &str| json(&cluster, "rollout list web")["items"][0]["step"] == step;
+    eventually("the replica has stopped", || ask(&cluster, "web/kept") != "word");
+    told(&cluster, "app start web");
+    eventually("the new replica is being checked", || has_rollout_in("checking"));
+
+    let url = format!("{}/v1/apps/web/backups", cluster.nodes[0].http);
+    let requested = cluster.http.post(url).send().expect("a response");
+    assert!(requested.status().is_success(), "{requested:?}");
+    std::fs::remove_file(hold).expect("writable");
+    eventually("the backup is taken", || backups(&cluster, "web") == [1]);
+    assert_eq!(
+        json(&cluster, "app backups web")["backups"][0]["by_command"],
+        true
+    );
+}
+
+#[test]
 fn a_backup_is_downloaded_and_restored_into_another_app() {
     let cluster = Cluster::start(1);
     let source = Source::new();

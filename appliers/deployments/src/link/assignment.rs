@@ -105,11 +105,12 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
         let instance = active
             .find(|active| active.node == node)
             .map(|active| active.ordinal);
-        // The files of a database member are no backup, and it can soon take a proper one.
+        // Without a replica, the node would copy the files, although the app can soon write a dump.
+        let writes_dumps = app.member.is_some() || (app.running && app.backup.run.is_some());
         let is_starting = app.rollout.as_ref().is_some_and(|(_, it)| {
             it.failures == 0 && matches!(it.step, Step::Starting | Step::Checking | Step::Switching)
         });
-        if instance.is_none() && is_starting && app.member.is_some() {
+        if instance.is_none() && is_starting && writes_dumps {
             return None;
         }
         return Some((node, DataTask::Backup { requested, instance }));

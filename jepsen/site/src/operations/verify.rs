@@ -20,7 +20,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
 pub async fn clear_alarm(site: &Site<'_>, app: &App) -> anyhow::Result<()> {
     let is_clear = async || {
         let verified = site.run(&app.command("verify")).await;
-        // A backup from a moment in which the database was starting is a copy of its files, which cannot be verified.
+        // A backup from a moment in which the database was failing to start is a copy of its files, which cannot be verified.
         if verified.stderr.contains("file copies") {
             back_up::insist(site, app).await.ok();
         }
