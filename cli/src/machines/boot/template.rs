@@ -199,7 +199,13 @@ async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     let (mut selector, mut priority) = match session.client.boot_template_get(&name).await {
         Ok(found) => (found.value.selector, found.value.priority),
         // The request below reports an invalid name or a missing permission.
-        Err(error) if error.problem().is_some_and(|problem| problem.status < 500) => (String::new(), 0),
+        Err(error)
+            if error
+                .problem()
+                .is_some_and(|problem| matches!(problem.status, 400 | 403 | 404)) =>
+        {
+            (String::new(), 0)
+        }
         Err(error) => return Err(error.into()),
     };
     if !arguments.selector.is_empty() {
