@@ -39,7 +39,7 @@ fn the_storage_tests_of_zodb_pass_on_offloaded_data() {
     assert!(cluster.metric(follower, "onward_offload_read_failures_total") < 1.0);
 }
 
-/// With `ONWARD_OFFLOAD_MIB=2048`, prints the results in docs/benchmarks.md, and needs 40 GiB of disk space.
+/// With `ONWARD_OFFLOAD_MIB=2048`, prints the results in docs/benchmarks/operations.md. Needs 40 GiB of disk.
 #[test]
 #[ignore = "takes minutes: `make nightly`"]
 fn a_database_ten_times_the_cache_is_imported_read_packed_and_restored() {
