@@ -123,7 +123,7 @@ fn a_backup_of_a_starting_app_waits_for_its_dump_command() {
     let data = json(&cluster, "app get web")["data"]["path"].clone();
     let hold = format!("{}/hold", data.as_str().expect("a path"));
     std::fs::write(&hold, "").expect("writable");
-    told(&cluster, "app stop web");
+    told(&cluster, "app stop web --yes");
     let has_rollout_in = |step: &str| json(&cluster, "rollout list web")["items"][0]["step"] == step;
     eventually("the replica has stopped", || ask(&cluster, "web/kept") != "word");
     told(&cluster, "app start web");
