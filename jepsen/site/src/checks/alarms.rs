@@ -95,9 +95,8 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
         let app = site.managed();
         let members = site.members(app, "").await?;
         // The operator waits for members whose nodes will return.
-        let is_lost = |it: &&Member| it.host.is_none_or(|host| !site.host(host).is_enabled());
         let arguments = rest.split('`').next().unwrap_or_default();
-        return Ok(members.iter().filter(is_lost).count() == 2
+        return Ok(members.iter().filter(|it| is_lost(site, it)).count() == 2
             && site
                 .run(&format!("addon promote {arguments} --yes"))
                 .await
@@ -124,6 +123,9 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
         backups::accept_loss_since(site, app, None).await?;
         app.is_lost
             .set(!site.run(&format!("app restore {name} --yes")).await.is_ok());
+    } else if suggests("addon members") && has_surviving_standby(site, app).await? {
+        // It has later commits than any former copy, and will be elected or promoted.
+        return Ok(false);
     } else if suggests("app data list") || message.contains("is waiting for node") {
         return use_latest_copy(site, &name, suggests("app data acknowledge"), waited < RETRY).await;
     } else if suggests("app move") {
@@ -140,6 +142,15 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
         return Ok(false);
     }
     Ok(true)
+}
+
+fn is_lost(site: &Site<'_>, member: &Member) -> bool {
+    member.host.is_none_or(|host| !site.host(host).is_enabled())
+}
+
+async fn has_surviving_standby(site: &Site<'_>, app: &App) -> anyhow::Result<bool> {
+    let members = site.members(app, "").await?;
+    Ok(members.iter().skip(1).any(|it| !is_lost(site, it)))
 }
 
 async fn use_latest_copy(
