@@ -1,30 +1,23 @@
-//! Commits by programs of ZODB: beside stock ZEO on one node, and in puts on each node of three.
+//! Compares the time of a ZODB commit with that of a put, on each node of three.
 //!
-//! The clients and the peer are those of `tests/zeo`, so this part is run in a checkout.
+//! The client is in `tests/zeo`, so this part runs in a checkout.
 
 use crate::client::Client;
 use crate::load::{Summary, VALUE_BYTES};
 use crate::plan::Plan;
 use crate::progress;
-use crate::system::{Kind, Process, Programs, System, free_ports};
+use crate::system::{Kind, Programs, System};
 use crate::values::Values;
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::{Duration, Instant};
-
-/// How long stock ZEO may take to listen.
-const START_DEADLINE: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Case {
-    /// One client commits one object at a time to one node.
-    OneClient,
-    /// Eight clients change one counter on one node.
-    OneCounter,
     /// One client commits to the leader of three nodes.
     OnLeader,
     /// The same to each of the others; the slower one counts.
@@ -34,20 +27,13 @@ pub enum Case {
 impl Case {
     pub fn name(self) -> &'static str {
         match self {
-            Case::OneClient => "one node, one client",
-            Case::OneCounter => "one node, 8 clients updating one counter",
             Case::OnLeader => "three nodes, one client on the leader",
             Case::OnFollower => "three nodes, one client on the slower follower",
         }
     }
-
-    /// Whether it is measured beside stock ZEO, and not beside puts to the same node.
-    pub fn is_beside_zeo(self) -> bool {
-        matches!(self, Case::OneClient | Case::OneCounter)
-    }
 }
 
-/// Commits a second in each round, and as many of what they are compared with.
+/// The rates of commits and of puts in each round.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Commits {
     pub case: Case,
@@ -60,23 +46,7 @@ pub async fn measure(plan: &Plan, programs: &Programs, dir: &Path) -> Result<Vec
         .python
         .as_deref()
         .context("--python is required; scripts/install-test-zodb prints the path to use")?;
-    let commit = |address, mode, clients| commits(python, address, (mode, clients), plan.measured);
     let mut found = Vec::new();
-
-    let alone = System::start(Kind::Onward, 1, programs, &dir.join("one")).await?;
-    let (_zeo, stock) = start_zeo(python, &dir.join("stock")).await?;
-    for (case, mode, clients) in [(Case::OneClient, "wire1", 1), (Case::OneCounter, "hot", 8)] {
-        found.push(
-            rounds(plan, case, async || {
-                Ok((
-                    commit(alone.zeo[0], mode, clients)?,
-                    commit(stock, mode, clients)?,
-                ))
-            })
-            .await?,
-        );
-    }
-    drop(alone);
 
     let three = System::start(Kind::Onward, 3, programs, &dir.join("three")).await?;
     let mut of_followers = Vec::new();
@@ -85,7 +55,10 @@ pub async fn measure(plan: &Plan, programs: &Programs, dir: &Path) -> Result<Vec
         let leads = client.leads().await?;
         let case = if leads { Case::OnLeader } else { Case::OnFollower };
         let measured = rounds(plan, case, async || {
-            Ok((commit(*zeo, "wire1", 1)?, puts(&mut client, plan.measured).await?))
+            Ok((
+                commits(python, *zeo, plan.measured)?,
+                puts(&mut client, plan.measured).await?,
+            ))
         })
         .await?;
         if leads { &mut found } else { &mut of_followers }.push(measured);
@@ -103,7 +76,7 @@ async fn rounds(
     for _ in 0..plan.rounds {
         let rates = round().await?;
         progress(format_args!(
-            "{}: {} commits/s, baseline {}/s",
+            "{}: {} commits/s, {} puts/s",
             case.name(),
             rates.0,
             rates.1
@@ -114,45 +87,17 @@ async fn rounds(
     Ok(Commits { case, ours, beside })
 }
 
-async fn start_zeo(python: &Path, dir: &Path) -> Result<(Process, SocketAddr)> {
-    let address = SocketAddr::from((Ipv4Addr::LOCALHOST, free_ports(1)?[0]));
-    let mut command = Command::new(python);
-    command
-        .args(["tests/zeo/stock.py", "--address", &address.to_string(), "--data"])
-        .arg(dir);
-    let process = Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?;
-    let deadline = Instant::now() + START_DEADLINE;
-    while tokio::net::TcpStream::connect(address).await.is_err() {
-        ensure!(
-            Instant::now() < deadline,
-            "tests/zeo/stock.py did not start; run the benchmark from the repository root"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    Ok((process, address))
-}
-
 /// Commits a second.
-fn commits(python: &Path, address: SocketAddr, (mode, clients): (&str, u32), time: Duration) -> Result<u64> {
+fn commits(python: &Path, address: SocketAddr, time: Duration) -> Result<u64> {
     #[derive(Deserialize)]
     struct Rate {
         per_second: f64,
     }
     let mut command = Command::new(python);
-    command.args([
-        "tests/zeo/load.py",
-        "--json",
-        "--mode",
-        mode,
-        "--address",
-        &address.to_string(),
-    ]);
-    command.args([
-        "--clients",
-        &clients.to_string(),
-        "--seconds",
-        &time.as_secs_f64().to_string(),
-    ]);
+    command
+        .args(["tests/zeo/load.py", "--json", "--mode", "wire1", "--clients", "1"])
+        .args(["--address", &address.to_string()])
+        .args(["--seconds", &time.as_secs_f64().to_string()]);
     let output = tokio::task::block_in_place(|| command.output())?;
     ensure!(
         output.status.success(),

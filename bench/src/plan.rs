@@ -13,7 +13,7 @@ pub enum Part {
     Shared,
     /// Writes and reads with and without access control
     Access,
-    /// ZODB commits, compared with ZEO and with key-value puts
+    /// ZODB commits on three nodes, compared with key-value puts
     Objects,
     /// Writes as the number of stored keys grows, compared with etcd
     Keys,

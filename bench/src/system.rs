@@ -229,10 +229,10 @@ impl System {
 }
 
 /// A child that is stopped, first politely, when it is dropped.
-pub struct Process(Child);
+struct Process(Child);
 
 impl Process {
-    pub fn spawn(command: &mut Command) -> Result<Self> {
+    fn spawn(command: &mut Command) -> Result<Self> {
         let name = command.get_program().to_owned();
         let child = command.stdin(Stdio::null()).spawn();
         Ok(Process(
@@ -455,7 +455,7 @@ async fn wait_for_write(endpoint: SocketAddr, deadline: Instant) -> Result<()> {
 }
 
 /// Ports that were free a moment ago. Whoever takes one in between makes the start fail, with a message.
-pub fn free_ports(count: usize) -> Result<Vec<u16>> {
+fn free_ports(count: usize) -> Result<Vec<u16>> {
     let listeners: Vec<TcpListener> = (0..count)
         .map(|_| TcpListener::bind(("127.0.0.1", 0)))
         .collect::<Result<_, _>>()?;

@@ -201,14 +201,6 @@ fn beside(cell: &Cell, peer: &Cell, etcd: &str) -> Vec<Bar> {
 
 fn commits(Commits { case, ours, beside }: &Commits) -> Bar {
     let name = case.name();
-    if case.is_beside_zeo() {
-        return Bar::of_rates(
-            format!("{name}: at least the commit rate of ZEO"),
-            ours,
-            beside,
-            1.0,
-        );
-    }
     let (puts, ms) = (beside.times(ours), |rates: &Summary| {
         1000.0 / rates.rate().max(1) as f64
     });

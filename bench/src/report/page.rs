@@ -220,23 +220,15 @@ impl Page {
         self.head("Single-object ZODB commits", &part.run);
         let row = |Commits { case, ours, beside }: &Commits| {
             let rounds: Vec<String> = ours.rates.iter().map(u64::to_string).collect();
-            let peer = if case.is_beside_zeo() { "ZEO" } else { "puts" };
             vec![
                 case.name().to_owned(),
                 ours.rate().to_string(),
                 rounds.join(" "),
-                peer.to_owned(),
                 beside.rate().to_string(),
             ]
         };
         self.table(
-            &[
-                "Scenario",
-                ">Commits/s",
-                ">Rate by round",
-                "Baseline",
-                ">Baseline (operations/s)",
-            ],
+            &["Scenario", ">Commits/s", ">Rate by round", ">Puts/s"],
             part.found.iter().map(row),
         );
     }
