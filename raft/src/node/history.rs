@@ -30,6 +30,8 @@ const WAITING_MAX: usize = 64;
 const PUT_OFF_INTERVAL: Duration = Duration::from_secs(1);
 /// The interval between scans for unused copies.
 const TIDY_INTERVAL: Duration = Duration::from_secs(30);
+/// After repeating a cut, the node waits this many times as long as the cut took.
+const RECUT_REST_FACTOR: u32 = 10;
 /// Between two looks of the leader whether retention asks for something.
 const RETENTION_INTERVAL: Duration = Duration::from_secs(1);
 /// How long a proposal to compact the journal may take.
@@ -107,10 +109,12 @@ impl NodeCore {
             // A crash may have come after events were folded and before they were deleted.
             settle(blocking(move || full_disk::retry(|| core.state.cut_journal())).await);
             let mut told = false;
+            let mut recut_at = Instant::now();
             loop {
                 floor.mark_unchanged();
                 self.replace_stale_snapshot().await;
                 let pause = self.move_base(&mut told).await;
+                self.recut(&mut recut_at).await;
                 self.vacuum().await;
                 let core = self.clone();
                 // Closing and deleting a database takes a while.
@@ -147,6 +151,25 @@ impl NodeCore {
             );
         }
         PUT_OFF_INTERVAL
+    }
+
+    /// Cuts the journal again if its files still hold deleted events, but not before `due`.
+    async fn recut(self: &Arc<Self>, due: &mut Instant) {
+        let began = Instant::now();
+        if began < *due || self.state.base_is_behind() || !self.disk_space.lets_base_move() {
+            return;
+        }
+        let state = self.state.clone();
+        let cut = move || {
+            if state.has_deleted_events()? {
+                state.cut_journal()?;
+            }
+            Ok(())
+        };
+        if let Err(error) = blocking(cut).await.flatten() {
+            tracing::warn!(%error, "cannot free the disk space of deleted events");
+        }
+        *due = began + TIDY_INTERVAL.max(began.elapsed() * RECUT_REST_FACTOR);
     }
 
     /// One step, and then a pause of the same length, so that requests go first.

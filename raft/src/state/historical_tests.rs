@@ -6,6 +6,7 @@ use super::tests::entry;
 use super::*;
 use crate::testing::{copy_as_of_now, open_state};
 use crate::types::Entry;
+use foldhash::quality::FixedState;
 use futures::stream;
 use onward_node::Past;
 use onward_statemachine::backup_checksum::state_hash;
@@ -16,6 +17,7 @@ use openraft::RaftSnapshotBuilder;
 use openraft::storage::RaftStateMachine;
 use std::collections::BTreeMap;
 use std::fs;
+use std::hash::BuildHasher;
 use std::time::Duration;
 
 /// The state at a revision: the pairs, and the newest bytes of the object.
@@ -246,6 +248,30 @@ async fn cuts_piece_by_piece(short: bool) -> bool {
 async fn on_a_short_disk_the_journal_goes_as_the_base_grows() {
     assert!(cuts_piece_by_piece(true).await);
     assert!(!cuts_piece_by_piece(false).await, "all at once is less work");
+}
+
+#[tokio::test]
+async fn a_second_cut_frees_the_events_that_an_open_view_kept() {
+    let dir = tempfile::tempdir().expect("temp dir");
+    let mut store = open(dir.path());
+    let incompressible = |index: u64| kv::Command::Put {
+        key: kv::Key(b"key".to_vec()),
+        value: (0..1 << 17)
+            .flat_map(|word| FixedState::with_seed(index).hash_one(word).to_le_bytes())
+            .collect(),
+        expect: None,
+    };
+    let level = onward_statemachine::retention::FEATURE_LEVEL;
+    let raise = entry(1, Command::System(system::Command::RaiseFeatureLevel { level }));
+    let puts = (2..=20).map(|index| entry(index, Command::Kv(incompressible(index))));
+    for entry in [raise].into_iter().chain(puts).chain([compact(21, 20)]) {
+        apply_one(&mut store, entry, &mut Vec::new()).await;
+    }
+
+    store.state.generation().disk().view(&mut |_| advance(&store));
+    assert!(store.state.has_deleted_events().expect("measures"));
+    store.state.cut_journal().expect("cuts");
+    assert!(!store.state.has_deleted_events().expect("measures"));
 }
 
 #[tokio::test]
