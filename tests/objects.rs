@@ -1,8 +1,11 @@
 //! Programs of ZODB, with the client that ZEO brings.
 
 use crate::support::{Cluster, ONWARD, eventually};
+use onward_zodb::filestorage::{Data, Record, Transaction, Writer};
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::{Shutdown, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -148,6 +151,87 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
         !cut.status.success() && said.contains("the last valid transaction is"),
         "{said}"
     );
+}
+
+/// A file whose transactions each take a log entry of their own.
+fn data_fs(transactions: u64) -> Vec<u8> {
+    const RECORD_HEADER_BYTES: u64 = 42;
+    const DATA_BYTES: usize = 1_500_000;
+    let mut writer = Writer::new(Vec::new()).expect("a header");
+    for tid in 1..=transactions {
+        let transaction = Transaction {
+            tid,
+            status: b' ',
+            user: Vec::new(),
+            description: Vec::new(),
+            extension: Vec::new(),
+        };
+        let data = Data::Bytes(vec![tid as u8; DATA_BYTES].into());
+        writer
+            .begin(&transaction, RECORD_HEADER_BYTES + DATA_BYTES as u64)
+            .expect("begins");
+        writer.record(&Record { oid: 0, data }).expect("a record");
+        writer.finish().expect("finishes");
+    }
+    writer.into_inner()
+}
+
+#[test]
+fn an_interrupted_import_blocks_writes_until_another_upload_completes_it() {
+    let cluster = Cluster::start(1);
+    let file = data_fs(4);
+    let upload = |bytes: &[u8]| {
+        let address = cluster.nodes[0].http.trim_start_matches("http://");
+        let mut stream = TcpStream::connect(address).expect("connects");
+        let head = format!(
+            "POST /v1/objects/storages/main/import HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
+            file.len()
+        );
+        stream
+            .write_all(&[head.as_bytes(), bytes].concat())
+            .expect("sends");
+        stream
+    };
+    let response = |mut stream: TcpStream| {
+        let mut text = String::new();
+        stream.read_to_string(&mut text).expect("a response");
+        text
+    };
+    let storages = || -> serde_json::Value {
+        serde_json::from_str(&cluster.ok(&["object", "storage", "list", "-o", "json"])).expect("JSON")
+    };
+
+    // This upload begins with an empty storage, and is overtaken by the next.
+    let mut slow = upload(&file[..4]);
+    eventually("the storage exists", || storages()["items"][0]["name"] == "main");
+    let interrupted = upload(&file[..file.len() - 100]);
+    interrupted.shutdown(Shutdown::Write).expect("closes");
+    let refused = response(interrupted);
+    assert!(refused.starts_with("HTTP/1.1 400"), "{refused}");
+    let partial = storages();
+    let imported = partial["items"][0]["revisions"].as_u64().expect("a count");
+    assert!((1..4).contains(&imported), "{partial}");
+    assert_eq!(partial["items"][0]["importing"], true);
+
+    slow.write_all(&file[4..]).expect("sends");
+    let done = response(slow);
+    assert!(
+        done.starts_with("HTTP/1.1 200") && done.contains(&format!(r#""skipped":{imported}"#)),
+        "{done}"
+    );
+    assert_eq!(storages()["items"][0]["importing"], false);
+
+    let copy = cluster.file("copy.fs", "");
+    let export = ["object", "export", &copy, "--storage", "main", "--force"];
+    cluster.ok(&export);
+    assert!(fs::read(&copy).expect("readable") == file);
+    let revision = partial["revision"].to_string();
+    let earlier = [&export[..], &["--at", &revision]].concat();
+    cluster.ok(&earlier);
+    assert!(fs::read(&copy).expect("readable") == data_fs(imported));
+    cluster.ok(&["object", "storage", "pack", "main"]);
+    let refusal = cluster.refusal(&earlier);
+    assert!(refusal.contains("packed or deleted since"), "{refusal}");
 }
 
 /// The tests that start, stop and restart servers, too, all histories, and races while nodes are killed.

@@ -45,7 +45,7 @@ pub struct Import {
 
 /// Arguments of `object export`.
 #[derive(Debug, Args)]
-#[command(after_help = examples!["object export Data.fs", "object export main.fs --storage main --force"])]
+#[command(after_help = examples!["object export Data.fs", "object export main.fs --storage main --force", "object export before.fs --at 1200   omit the transactions after that revision"])]
 pub struct Export {
     /// The file to write
     file: PathBuf,
@@ -140,7 +140,7 @@ pub(super) async fn import(
         return Err(failed(
             &file,
             format!(
-                "the file is corrupt, so only the transactions before the damage were imported: {damage}. If its server is still running, use --follow"
+                "the file is corrupt, so only the transactions before the damage were imported: {damage}. The storage now accepts writes. To resume the import, use an intact file before any client writes. If its server is still running, use --follow"
             ),
         ));
     }

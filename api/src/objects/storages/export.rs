@@ -46,11 +46,12 @@ impl Write for Chunks {
     }
 }
 
-/// All transactions up to the last one of now. Fails if the first chunk cannot be read.
+/// All transactions up to `last`. Fails if the first chunk cannot be read.
 pub(super) async fn body(
     reader: Arc<dyn Reader>,
     files: Arc<dyn FileStore>,
     storage: Storage,
+    last: Tid,
 ) -> Result<Body, FilesError> {
     let (to, mut chunks) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
@@ -59,6 +60,7 @@ pub(super) async fn body(
             &*reader,
             &*files,
             storage,
+            last,
             Chunks {
                 chunk,
                 to: to.clone(),
@@ -79,8 +81,13 @@ pub(super) async fn body(
     Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(rest)))
 }
 
-fn write(reader: &dyn Reader, files: &dyn FileStore, storage: Storage, to: Chunks) -> io::Result<()> {
-    let last = reader.read(|view| objects::head(view, storage)).tid;
+fn write(
+    reader: &dyn Reader,
+    files: &dyn FileStore,
+    storage: Storage,
+    last: Tid,
+    to: Chunks,
+) -> io::Result<()> {
     let mut writer = Writer::new(to).map_err(io::Error::other)?;
     let mut after = None;
     loop {

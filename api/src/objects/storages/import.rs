@@ -1,13 +1,13 @@
 //! Imports a `Data.fs` as it arrives.
 //!
 //! The file is read on a thread of its own, which hands on as much as fits into a command of the log at a time. The storage can be
-//! read meanwhile, and shows each transaction as a whole. An import that broke off goes on where it was if the same file is sent
-//! again: transactions that are there are passed over.
+//! read meanwhile, and shows each transaction as a whole. After an interruption, it stays read-only. Sending the same file again
+//! resumes the import, because existing transactions are skipped.
 
 use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, OBJECTS_OTHER, Problem};
-use crate::server::request::Call;
+use crate::server::request::{Call, Fresh};
 use crate::wire::storages::Imported;
 use axum::body::Body;
 use bytes::Bytes;
@@ -118,13 +118,11 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, after: Option
     if let Some(transaction) = import.staged {
         let _ = import.propose(Command::Abort { storage, transaction }).await;
     }
+    taken?;
     let ended = if after.is_some() {
-        taken?;
         import.stay_read_only().await
     } else {
-        let ended = import.propose(Command::EndImport { storage }).await;
-        taken?;
-        ended
+        import.propose(Command::EndImport { storage }).await
     };
     import.done.tid = import.last.to_string();
     ended?.answer_with(&import.done)
@@ -191,37 +189,57 @@ impl Import {
         Ok(())
     }
 
-    async fn add(&mut self, mut transactions: Vec<Original>, pieces: Vec<Piece>) -> Result<(), Problem> {
-        let all = transactions.len();
+    /// A server may still be importing an earlier upload of the same file, whose client has given up.
+    async fn add(&mut self, transactions: Vec<Original>, pieces: Vec<Piece>) -> Result<(), Problem> {
+        let count = loop {
+            let problem = match self.add_new(&transactions, &pieces).await {
+                Ok(count) => break count,
+                Err(problem) => problem,
+            };
+            let storage = self.storage;
+            let head = self
+                .app
+                .read(Fresh::default(), |view| objects::head(view, storage));
+            match head.await {
+                Ok(head) if head.value.tid > self.last => self.last = head.value.tid,
+                _ => return Err(problem),
+            }
+        };
+        self.done.skipped += (transactions.len() - count) as u64;
+        Ok(())
+    }
+
+    /// Adds the transactions after the last known one, and returns their number.
+    async fn add_new(&mut self, transactions: &[Original], pieces: &[Piece]) -> Result<usize, Problem> {
         for old in transactions.iter().filter(|original| original.tid <= self.last) {
             is_there(&self.app, self.storage, old.tid)?;
             self.preceding = self.preceding.and(Some(old.tid));
         }
-        transactions.retain(|original| original.tid > self.last);
-        self.done.skipped += (all - transactions.len()) as u64;
+        let new = transactions.iter().filter(|original| original.tid > self.last);
+        let transactions = Vec::from_iter(new.cloned());
         let Some(newest) = transactions.last().map(|newest| newest.tid) else {
             if let Some(transaction) = self.staged.take() {
                 let storage = self.storage;
                 self.propose(Command::Abort { storage, transaction }).await?;
             }
-            return Ok(());
+            return Ok(0);
         };
         self.check_continuity()?;
-        self.done.transactions += transactions.len() as u64;
-        self.done.records += transactions
-            .iter()
-            .map(|original| original.records.len() as u64)
-            .sum::<u64>();
+        let count = transactions.len();
+        let records: usize = transactions.iter().map(|original| original.records.len()).sum();
         let command = Command::Import {
             storage: self.storage,
-            staged: self.staged.take(),
+            staged: self.staged,
             transactions,
-            pieces,
+            pieces: pieces.to_vec(),
         };
         self.propose(command).await?;
+        self.staged = None;
+        self.done.transactions += count as u64;
+        self.done.records += records as u64;
         self.last = newest;
         self.preceding = self.preceding.and(Some(newest));
-        Ok(())
+        Ok(count)
     }
 }
 

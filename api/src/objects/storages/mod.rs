@@ -12,7 +12,7 @@ use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
-use crate::server::problem::{Coded, Problem, REVISION};
+use crate::server::problem::{COMPACTED, Coded, Problem, REVISION};
 use crate::server::request::{Call, Fresh, Json, Params, Path, sent_as_it_is};
 use crate::wire::storages::{Imported, Pack, Program, Programs, Settings, Storage};
 use axum::body::Body;
@@ -193,12 +193,30 @@ async fn increment(
 
 async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let found = app
-        .read(read.fresh, |view| objects::storage(view, &name))
+        .read(read.fresh, |view| {
+            let Some(storage) = objects::storage(view, &name)? else {
+                return Ok(None);
+            };
+            let last = objects::head(view, storage)?.tid;
+            Ok(objects::about(view, storage)?.map(|about| (storage, last, about.packed)))
+        })
         .await?
         .or_else(missing)?;
+    let (storage, last, packed) = found.value;
+    let reader = app.dependencies.reader.clone();
+    // Earlier transactions are read from the present state.
+    let is_intact = |now: objects::About| now.packed <= last.max(packed);
+    if let Some(at) = read.fresh.at
+        && !reader
+            .read(|view| objects::about(view, storage))
+            .is_some_and(is_intact)
+    {
+        return Err(COMPACTED.because(format!(
+            "cannot export storage `{name}` as of revision {at}, because it has been packed or deleted since; restore a backup instead"
+        )));
+    }
     let files = crate::files::store(&app)?;
-    let mut response =
-        Response::new(export::body(app.dependencies.reader.clone(), files, found.value).await?);
+    let mut response = Response::new(export::body(reader, files, storage, last).await?);
     let headers = response.headers_mut();
     headers.insert(REVISION, found.revision.0.into());
     headers.insert(

@@ -142,7 +142,10 @@ impl Client {
 
     /// Begins to read all transactions of a storage as a `Data.fs`.
     pub async fn storage_export(&self, name: &str) -> Result<Export, Error> {
-        let call = STORAGE_EXPORT.with(&[&name])?.long();
+        let call = STORAGE_EXPORT
+            .with(&[&name])?
+            .long()
+            .maybe("at", self.as_of_revision());
         let (_, response) = self.open(&self.fresh(call)).await?;
         Ok(Export(response))
     }
