@@ -257,12 +257,12 @@ fn of_servers(servers: &Servers, now: Time) -> Vec<Line> {
 fn disk_usage(usage: ServerDiskUsage) -> [Line; 3] {
     let node = usage.node;
     let state = format!(
-        "{} on node {node}, events {}",
+        "{} on node {node}, plus {} of events",
         size(usage.state_bytes),
         size(usage.event_bytes)
     );
     let log = format!(
-        "{} on node {node}, snapshots {}",
+        "{} on node {node}, plus {} of snapshots",
         size(usage.raft_log_bytes),
         size(usage.snapshot_bytes)
     );
