@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
 use std::net::{Shutdown, TcpStream};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -154,11 +155,11 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
 }
 
 /// A file whose transactions each take a log entry of their own.
-fn data_fs(transactions: u64) -> Vec<u8> {
+fn data_fs(tids: RangeInclusive<u64>) -> Vec<u8> {
     const RECORD_HEADER_BYTES: u64 = 42;
     const DATA_BYTES: usize = 1_500_000;
     let mut writer = Writer::new(Vec::new()).expect("a header");
-    for tid in 1..=transactions {
+    for tid in tids {
         let transaction = Transaction {
             tid,
             status: b' ',
@@ -179,7 +180,7 @@ fn data_fs(transactions: u64) -> Vec<u8> {
 #[test]
 fn an_interrupted_import_blocks_writes_until_another_upload_completes_it() {
     let cluster = Cluster::start(1);
-    let file = data_fs(4);
+    let file = data_fs(1..=4);
     let upload = |bytes: &[u8]| {
         let address = cluster.nodes[0].http.trim_start_matches("http://");
         let mut stream = TcpStream::connect(address).expect("connects");
@@ -228,9 +229,59 @@ fn an_interrupted_import_blocks_writes_until_another_upload_completes_it() {
     let revision = partial["revision"].to_string();
     let earlier = [&export[..], &["--at", &revision]].concat();
     cluster.ok(&earlier);
-    assert!(fs::read(&copy).expect("readable") == data_fs(imported));
+    assert!(fs::read(&copy).expect("readable") == data_fs(1..=imported));
     cluster.ok(&["object", "storage", "pack", "main"]);
     let refusal = cluster.refusal(&earlier);
+    assert!(refusal.contains("packed or deleted since"), "{refusal}");
+}
+
+#[test]
+fn only_the_same_database_with_its_blobs_finishes_an_import() {
+    let cluster = Cluster::start(1);
+    let path = cluster.file("Data.fs", "");
+    let import = |tids, options: &[&str]| {
+        fs::write(&path, data_fs(tids)).expect("writable");
+        let output = cluster.cli(&[&["object", "import", &path, "--storage", "main"], options].concat());
+        (
+            output.status.success(),
+            String::from_utf8_lossy(&output.stderr).into_owned(),
+        )
+    };
+    let storages = || -> serde_json::Value {
+        serde_json::from_str(&cluster.ok(&["object", "storage", "list", "-o", "json"])).expect("JSON")
+    };
+    let blobs = cluster.dir.path().join("blobs");
+    let with_blobs = ["--blobs", blobs.to_str().expect("UTF-8")];
+
+    assert!(!import(1..=2, &with_blobs).0, "the directory is missing");
+    for (tids, cause) in [(1..=1, "use the complete file"), (3..=3, "another database")] {
+        let (is_ok, message) = import(tids, &[]);
+        assert!(!is_ok && message.contains(cause), "{message}");
+    }
+    assert_eq!(storages()["items"][0]["importing"], true);
+    fs::create_dir(&blobs).expect("a directory");
+    assert!(import(1..=3, &with_blobs).0);
+    let done = storages();
+    assert_eq!(done["items"][0]["importing"], false);
+    assert_eq!(done["items"][0]["revisions"], 3);
+
+    // A pack without later commits keeps the objects of that revision, but a deletion does not.
+    let revision = done["revision"].to_string();
+    let export = [
+        "object",
+        "export",
+        &path,
+        "--storage",
+        "main",
+        "--force",
+        "--at",
+        &revision,
+    ];
+    cluster.ok(&["object", "storage", "pack", "main"]);
+    eventually("the pack ends", || storages()["items"][0]["packing"] == false);
+    cluster.ok(&export);
+    cluster.ok(&["object", "storage", "drop", "main", "--yes"]);
+    let refusal = cluster.refusal(&export);
     assert!(refusal.contains("packed or deleted since"), "{refusal}");
 }
 

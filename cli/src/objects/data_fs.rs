@@ -109,11 +109,20 @@ pub(super) async fn import(
     }
     let progress = Arc::new(Progress::default());
     let client = session.client.clone();
-    let importing = client.storage_import(&storage, &file, &progress);
+    let importing = async {
+        match blobs {
+            Some(_) => client.storage_import_unfinished(&storage, &file, &progress).await,
+            None => client.storage_import(&storage, &file, &progress).await,
+        }
+    };
     let done = progress::shown(session.output, &progress, importing).await?;
     let damage = done.value.damage.clone();
     let blobs = match blobs {
-        Some(folder) => blobs::import(session, &storage, &folder).await?,
+        Some(folder) => {
+            let counts = blobs::import(session, &storage, &folder).await?;
+            end_import(session, &storage).await?;
+            counts
+        }
         None => (0, 0),
     };
     session.output.done(&done, |done| {
@@ -151,6 +160,16 @@ pub(super) async fn import(
     let wanted = look_at(&file).await?.blobs;
     let remedy = "run the import again with `--blobs DIR`, where DIR is the original storage's `blob-dir`";
     check_blobs(&file, blobs::missing(session, &storage, &wanted).await?, remedy)
+}
+
+/// Lets clients write, by importing an empty file.
+pub(super) async fn end_import(session: &mut Session<'_>, storage: &str) -> Result {
+    let nothing = Path::new("/dev/null");
+    session
+        .client
+        .storage_import(storage, nothing, &Arc::default())
+        .await?;
+    Ok(())
 }
 
 /// Fails where revisions are left without their blobs.

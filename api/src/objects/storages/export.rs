@@ -46,12 +46,43 @@ impl Write for Chunks {
     }
 }
 
-/// All transactions up to `last`. Fails if the first chunk cannot be read.
+/// The transactions that a storage had at some revision. They are read from the present state.
+pub(super) struct Extent {
+    name: String,
+    storage: Storage,
+    last: Tid,
+    packed: Tid,
+}
+
+impl Extent {
+    pub(super) fn of(view: &dyn View, name: &str) -> Result<Option<Self>, Fault> {
+        let Some(storage) = objects::storage(view, name)? else {
+            return Ok(None);
+        };
+        let last = objects::head(view, storage)?.tid;
+        Ok(objects::about(view, storage)?.map(|about| Extent {
+            name: name.to_owned(),
+            storage,
+            last,
+            packed: about.packed,
+        }))
+    }
+
+    /// Whether the storage still has every object as of the last transaction. A pack removes some once it passes the next one.
+    pub(super) fn is_intact(&self, view: &dyn View) -> Result<bool, Fault> {
+        let Some(now) = Extent::of(view, &self.name)?.filter(|now| now.storage == self.storage) else {
+            return Ok(false);
+        };
+        let later = objects::transactions(view, self.storage, Some(self.last), Order::Ascending, 1)?;
+        Ok(now.packed == self.packed || later.items.iter().all(|(tid, _)| *tid > now.packed))
+    }
+}
+
+/// The extent as a file. Fails if the first chunk cannot be read.
 pub(super) async fn body(
     reader: Arc<dyn Reader>,
     files: Arc<dyn FileStore>,
-    storage: Storage,
-    last: Tid,
+    extent: Extent,
 ) -> Result<Body, FilesError> {
     let (to, mut chunks) = mpsc::channel(4);
     tokio::task::spawn_blocking(move || {
@@ -59,8 +90,7 @@ pub(super) async fn body(
         let written = write(
             &*reader,
             &*files,
-            storage,
-            last,
+            &extent,
             Chunks {
                 chunk,
                 to: to.clone(),
@@ -81,18 +111,16 @@ pub(super) async fn body(
     Ok(Body::from_stream(stream::iter(first.map(Ok)).chain(rest)))
 }
 
-fn write(
-    reader: &dyn Reader,
-    files: &dyn FileStore,
-    storage: Storage,
-    last: Tid,
-    to: Chunks,
-) -> io::Result<()> {
+fn write(reader: &dyn Reader, files: &dyn FileStore, extent: &Extent, to: Chunks) -> io::Result<()> {
+    let Extent { storage, last, .. } = *extent;
     let mut writer = Writer::new(to).map_err(io::Error::other)?;
     let mut after = None;
     loop {
         let next = reader.read(|view| next(view, storage, after, last));
         let Some((transaction, records)) = next else {
+            if !reader.read(|view| extent.is_intact(view)) {
+                return Err(changed());
+            }
             return writer.into_inner().flush();
         };
         after = Some(Tid(transaction.tid));
@@ -108,13 +136,7 @@ fn write(
                 Shape::Bytes(_) => {
                     let tid = Tid(transaction.tid);
                     let data = reader.read(|view| objects::load_serial(view, storage, oid, tid));
-                    let gone = || {
-                        io::Error::other(
-                            "the storage was packed during the export, which removed data that was not yet \
-                             exported; retry the export",
-                        )
-                    };
-                    let bytes = Handle::current().block_on(files.resolve(data.ok_or_else(gone)?));
+                    let bytes = Handle::current().block_on(files.resolve(data.ok_or_else(changed)?));
                     Data::Bytes(bytes.map_err(io::Error::other)?.into())
                 }
             };
@@ -124,6 +146,10 @@ fn write(
         }
         writer.finish().map_err(io::Error::other)?;
     }
+}
+
+fn changed() -> io::Error {
+    io::Error::other("the storage was packed or deleted during the export; retry the export")
 }
 
 /// The form of a record in the file.

@@ -90,15 +90,27 @@ struct Import {
     storage: Storage,
     /// The last transaction of the storage.
     last: Tid,
-    /// In an increment, the transaction that precedes the next one in the original.
-    preceding: Option<Tid>,
+    /// The transaction that precedes the next one in the original.
+    preceding: Tid,
     /// The revision under which the data of a large transaction lie.
     staged: Option<Revision>,
     done: Imported,
 }
 
-/// With `after`, the body is an increment, which continues the original after that transaction and does not end the import.
-pub(super) async fn import(app: App, call: Call, storage: Storage, after: Option<Tid>, body: Body) -> Answer {
+/// What a request's body contains.
+#[derive(Clone, Copy)]
+pub(super) enum Upload {
+    /// A whole file, which ends the import unless it is `unfinished`.
+    File { unfinished: bool },
+    /// The transactions after this one.
+    Increment(Tid),
+}
+
+pub(super) async fn import(app: App, call: Call, storage: Storage, upload: Upload, body: Body) -> Answer {
+    let after = match upload {
+        Upload::File { .. } => None,
+        Upload::Increment(after) => Some(after),
+    };
     let (to_reader, chunks) = mpsc::channel(16);
     let (to_log, mut found) = mpsc::channel(2);
     let rest = Bytes::new();
@@ -110,7 +122,7 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, after: Option
         call,
         storage,
         last: head.tid,
-        preceding: after,
+        preceding: after.unwrap_or(Tid::NONE),
         staged: None,
         done: Imported::default(),
     };
@@ -119,13 +131,32 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, after: Option
         let _ = import.propose(Command::Abort { storage, transaction }).await;
     }
     taken?;
-    let ended = if after.is_some() {
-        import.stay_read_only().await
-    } else {
-        import.propose(Command::EndImport { storage }).await
-    };
     import.done.tid = import.last.to_string();
-    ended?.answer_with(&import.done)
+    let Upload::File { unfinished } = upload else {
+        return import.stay_read_only().await?.answer_with(&import.done);
+    };
+    let about = import
+        .app
+        .read(Fresh::default(), |view| objects::about(view, storage))
+        .await?;
+    let is_importing = about
+        .value
+        .as_ref()
+        .is_some_and(|about| about.imported_at.is_some());
+    // An empty file gives the import up.
+    if is_importing && import.preceding != Tid::NONE && import.preceding < import.last {
+        return Err(OBJECTS_OTHER.because(format!(
+            "the file ends before transaction {}, which an earlier import has added; use the complete file",
+            import.last
+        )));
+    }
+    if unfinished {
+        return about.map(|_| import.done).answer();
+    }
+    import
+        .propose(Command::EndImport { storage })
+        .await?
+        .answer_with(&import.done)
 }
 
 impl Import {
@@ -137,15 +168,15 @@ impl Import {
         self.app.propose(call, AnyCommand::Objects(command)).await
     }
 
-    /// An increment must continue exactly where the storage ends. Otherwise it would skip transactions, or mix two histories.
+    /// An upload must continue exactly where the storage ends. Otherwise it would skip transactions, or mix two histories.
     fn check_continuity(&self) -> Result<(), Problem> {
-        match self.preceding {
-            Some(preceding) if preceding != self.last => Err(OBJECTS_OTHER.because(format!(
-                "cannot continue the import after transaction {preceding}, because the storage ends with transaction {}; another client or import has written to it",
-                self.last
-            ))),
-            _ => Ok(()),
+        if self.preceding == self.last {
+            return Ok(());
         }
+        Err(OBJECTS_OTHER.because(format!(
+            "the file does not continue the storage, which ends with transaction {}; it is from another database, or another client or import has written to the storage. Import into a new storage",
+            self.last
+        )))
     }
 
     /// Blocks writes even if the increment had no transactions.
@@ -213,9 +244,10 @@ impl Import {
     async fn add_new(&mut self, transactions: &[Original], pieces: &[Piece]) -> Result<usize, Problem> {
         for old in transactions.iter().filter(|original| original.tid <= self.last) {
             is_there(&self.app, self.storage, old.tid)?;
-            self.preceding = self.preceding.and(Some(old.tid));
+            self.preceding = old.tid;
         }
         let new = transactions.iter().filter(|original| original.tid > self.last);
+        let skipped = (transactions.len() - new.clone().count()) as u64;
         let transactions = Vec::from_iter(new.cloned());
         let Some(newest) = transactions.last().map(|newest| newest.tid) else {
             if let Some(transaction) = self.staged.take() {
@@ -224,7 +256,10 @@ impl Import {
             }
             return Ok(0);
         };
-        self.check_continuity()?;
+        // A pack of the original may have removed the transaction at which an earlier import stopped.
+        if !(transactions[0].is_packed && self.done.skipped + skipped > 0) {
+            self.check_continuity()?;
+        }
         let count = transactions.len();
         let records: usize = transactions.iter().map(|original| original.records.len()).sum();
         let command = Command::Import {
@@ -238,7 +273,7 @@ impl Import {
         self.done.transactions += count as u64;
         self.done.records += records as u64;
         self.last = newest;
-        self.preceding = self.preceding.and(Some(newest));
+        self.preceding = newest;
         Ok(count)
     }
 }

@@ -11,18 +11,26 @@ use crate::server::answer::{Answer, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
-use crate::server::params::{List, Read};
+use crate::server::params::{List, Read, query};
 use crate::server::problem::{COMPACTED, Coded, Problem, REVISION};
-use crate::server::request::{Call, Fresh, Json, Params, Path, sent_as_it_is};
+use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path, sent_as_it_is};
 use crate::wire::storages::{Imported, Pack, Program, Programs, Settings, Storage};
 use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header};
+use import::Upload;
 use onward_statemachine::objects::{self, Command, Refusal, Reply as ObjectsReply, Tid};
 use onward_statemachine::{Command as AnyCommand, Millis, Reply};
 use std::net::SocketAddr;
 
 const STORAGES: Cursors = Cursors("storages");
+
+query! {
+    Import {
+        /// `true`: the storage stays read-only, for example while blobs follow. Importing an empty file then ends the import
+        unfinished: Option<bool>,
+    }
+}
 
 endpoints! {
     tag "objects", and blobs::routes;
@@ -53,7 +61,7 @@ endpoints! {
 
     /// Import transactions from a `Data.fs` file
     STORAGE_IMPORT => import,
-        Named(Write, Storage), writes, body_bytes, answer<Imported>;
+        Named(Write, Storage), writes, query<Import>, body_bytes, answer<Imported>;
 
     /// Import the transactions that follow the transaction `after`, as `onward object import --follow` sends them
     STORAGE_INCREMENT => increment,
@@ -168,10 +176,18 @@ async fn pack(app: App, Path(name): Path<String>, call: Call, Json(pack): Json<P
     app.propose(call, pack).await?.answer()
 }
 
-async fn import(app: App, Path(name): Path<String>, call: Call, headers: HeaderMap, body: Body) -> Answer {
+async fn import(
+    app: App,
+    Path(name): Path<String>,
+    OptionalParams(query): OptionalParams<Import>,
+    call: Call,
+    headers: HeaderMap,
+    body: Body,
+) -> Answer {
     sent_as_it_is(&headers)?;
     let storage = open(&app, &call, name).await?;
-    import::import(app, call, storage, None, body).await
+    let unfinished = query.unfinished == Some(true);
+    import::import(app, call, storage, Upload::File { unfinished }, body).await
 }
 
 async fn increment(
@@ -188,35 +204,23 @@ async fn increment(
     } else {
         named(&app, &name).await?
     };
-    import::import(app, call, storage, Some(after), body).await
+    import::import(app, call, storage, Upload::Increment(after), body).await
 }
 
 async fn export(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
     let found = app
-        .read(read.fresh, |view| {
-            let Some(storage) = objects::storage(view, &name)? else {
-                return Ok(None);
-            };
-            let last = objects::head(view, storage)?.tid;
-            Ok(objects::about(view, storage)?.map(|about| (storage, last, about.packed)))
-        })
+        .read(read.fresh, |view| export::Extent::of(view, &name))
         .await?
         .or_else(missing)?;
-    let (storage, last, packed) = found.value;
     let reader = app.dependencies.reader.clone();
-    // Earlier transactions are read from the present state.
-    let is_intact = |now: objects::About| now.packed <= last.max(packed);
-    if let Some(at) = read.fresh.at
-        && !reader
-            .read(|view| objects::about(view, storage))
-            .is_some_and(is_intact)
-    {
+    if !reader.read(|view| found.value.is_intact(view)) {
         return Err(COMPACTED.because(format!(
-            "cannot export storage `{name}` as of revision {at}, because it has been packed or deleted since; restore a backup instead"
+            "cannot export storage `{name}` as of revision {}, because it has been packed or deleted since; restore a backup instead",
+            found.revision
         )));
     }
     let files = crate::files::store(&app)?;
-    let mut response = Response::new(export::body(reader, files, storage, last).await?);
+    let mut response = Response::new(export::body(reader, files, found.value).await?);
     let headers = response.headers_mut();
     headers.insert(REVISION, found.revision.0.into());
     headers.insert(

@@ -6,7 +6,7 @@
 mod source;
 
 use super::blobs;
-use super::data_fs::failed;
+use super::data_fs::{end_import, failed};
 use crate::shell::{Failure, Result, Session, count, exact, size};
 use onward_api_client::wire::storages::Storage;
 use onward_zodb::filestorage::ReadError;
@@ -14,7 +14,6 @@ use serde::Serialize;
 use source::Source;
 use std::fs::{File, TryLockError};
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
@@ -270,11 +269,7 @@ pub(super) async fn finish(session: &mut Session<'_>, options: Options) -> Resul
             (false, Some(error)) => return Err(failed(&options.file, error)),
         }
     }
-    // Importing an empty file ends the import.
-    session
-        .client
-        .storage_import(&options.storage, Path::new("/dev/null"), &Arc::default())
-        .await?;
+    end_import(session, &options.storage).await?;
     let (progress, last) = (
         importer.progress(),
         last_commit(&session.client.storage_get(storage).await?.value),

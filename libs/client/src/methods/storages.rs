@@ -67,6 +67,17 @@ impl Client {
             .await
     }
 
+    /// As [`Client::storage_import`], but does not end the import, so that blobs can follow before any client writes.
+    pub async fn storage_import_unfinished(
+        &self,
+        name: &str,
+        source: &Path,
+        progress: &Arc<Progress>,
+    ) -> Answer<Imported> {
+        let call = || Ok(STORAGE_IMPORT.with(&[&name])?.query("unfinished", "true"));
+        self.send_file(call, source, progress).await
+    }
+
     /// Imports an increment with the transactions after `after`. The storage stays read-only until
     /// [`Client::storage_import`] ends the import.
     pub async fn storage_increment(&self, name: &str, after: u64, source: &Path) -> Answer<Imported> {
