@@ -245,7 +245,7 @@ fn the_journal_is_kept_by_size_and_age() {
         "{status}"
     );
     let shown = String::from_utf8(cluster.cli(&["status"]).stdout).expect("text");
-    for part in ["state", ", events", "raft log", ", snapshots", "app data"] {
+    for part in ["state", "of events", "raft log", "of snapshots", "app data"] {
         assert!(shown.contains(part), "{shown}");
     }
 

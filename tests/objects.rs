@@ -236,6 +236,37 @@ fn an_interrupted_import_blocks_writes_until_another_upload_completes_it() {
 }
 
 #[test]
+fn an_earlier_revision_is_exported_with_the_blobs_that_a_pack_has_left() {
+    let cluster = Cluster::start(1);
+    let path = |name: &str| cluster.dir.path().join(name).to_str().expect("UTF-8").to_owned();
+    let [file, blobs, copy, copied] = ["Data.fs", "blobs", "copy.fs", "copied"].map(path);
+    let rewrite_blob = "
+import sys, ZODB, ZODB.blob, ZODB.FileStorage
+database = ZODB.DB(ZODB.FileStorage.FileStorage(sys.argv[1], blob_dir=sys.argv[2]))
+for text in (b'old', b'new'):
+    with database.transaction() as connection, connection.root().setdefault('blob', ZODB.blob.Blob()).open('w') as blob:
+        blob.write(text)
+database.close()";
+    let created = Command::new(python())
+        .args(["-c", rewrite_blob, &file, &blobs])
+        .status();
+    assert!(created.expect("runs").success());
+    cluster.ok(&["object", "import", &file, "--blobs", &blobs]);
+    let storages = || -> serde_json::Value {
+        serde_json::from_str(&cluster.ok(&["object", "storage", "list", "-o", "json"])).expect("JSON")
+    };
+    let revision = storages()["revision"].to_string();
+    cluster.ok(&["object", "storage", "pack", "1"]);
+    eventually("the pack ends", || storages()["items"][0]["packing"] == false);
+
+    let said = cluster.ok(&[
+        "object", "export", &copy, "--blobs", &copied, "--at", &revision, "-o", "json",
+    ]);
+    let exported: serde_json::Value = serde_json::from_str(&said).expect("JSON");
+    assert_eq!(exported["blobs"], 1);
+}
+
+#[test]
 fn only_the_same_database_with_its_blobs_finishes_an_import() {
     let cluster = Cluster::start(1);
     let path = cluster.file("Data.fs", "");

@@ -165,9 +165,15 @@ async fn send(client: Client, storage: String, path: PathBuf, (oid, tid): (u64, 
     }
 }
 
-/// Writes the blobs of a storage into a directory, in ZODB's default layout, and returns their number.
-pub(super) async fn export(session: &mut Session<'_>, storage: &str, directory: &Path) -> Result<u64> {
-    let known = known(session, storage).await?;
+/// Writes the blobs of the transactions up to `last` into a directory, in ZODB's default layout, and returns their number.
+pub(super) async fn export(
+    session: &mut Session<'_>,
+    storage: &str,
+    last: u64,
+    directory: &Path,
+) -> Result<u64> {
+    let mut known = known(session, storage).await?;
+    known.retain(|(_, tid), _| *tid <= last);
     std::fs::create_dir_all(directory).map_err(|error| failed(directory, error))?;
     std::fs::write(directory.join(".layout"), "bushy").map_err(|error| failed(directory, error))?;
     let (client, count) = (session.client.clone(), known.len() as u64);

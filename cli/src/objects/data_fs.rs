@@ -223,11 +223,20 @@ pub(super) async fn export(
         session.output.redraw("");
     }
     part.persist(&file).map_err(|error| failed(&file, error.error))?;
+    // Like the records, the blobs come from the present state: an earlier revision lists some that a pack has removed since.
+    session.client = session.client.clone().as_of(None);
+    let summary = if blobs.is_some() || !without_blobs {
+        Some(look_at(&file).await?)
+    } else {
+        None
+    };
     let exported = Exported {
         file: file.display().to_string(),
         size: written,
-        blobs: match blobs {
-            Some(folder) => Some(blobs::export(session, &storage, &folder).await?),
+        blobs: match blobs.zip(summary.as_ref()) {
+            Some((folder, summary)) => {
+                Some(blobs::export(session, &storage, summary.last.tid, &folder).await?)
+            }
             None => None,
         },
     };
@@ -242,10 +251,9 @@ pub(super) async fn export(
             blobs.unwrap_or_default()
         )
     })?;
-    if without_blobs {
+    let Some(Summary { blobs: wanted, .. }) = summary.filter(|_| !without_blobs) else {
         return Ok(());
-    }
-    let wanted = look_at(&file).await?.blobs;
+    };
     match exported.blobs {
         None => check_blobs(
             &file,
