@@ -40,6 +40,7 @@ fn the_demo_shows_what_it_says() {
     assert!(shown.status.success(), "{out}\n{err}");
     assert!(out.contains("Hello from a container"), "{out}");
     assert!(out.contains("Booted from Onward"), "{out}");
+    assert!(out.contains("rows were acknowledged, and 0 of them"), "{out}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Replicated PostgreSQL, with the Patroni of `scripts/install-test-patroni`.
+//! Replicated PostgreSQL, with the Patroni of `scripts/install-patroni`.
 
 use super::backups::build_image;
 use super::postgres::{service_app, sql};
@@ -42,7 +42,7 @@ onward_addon_replication_lag_bytes{app=\"SERVICE\",member=\"shop-postgres-",
 const CREATE: &str = "CREATE TABLE orders (id uuid PRIMARY KEY DEFAULT gen_random_uuid())";
 
 fn patroni() -> String {
-    let script = Command::new("scripts/install-test-patroni").output();
+    let script = Command::new("scripts/install-patroni").output();
     said(&script.expect("the script runs")).trim().to_owned()
 }
 
