@@ -15,7 +15,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## Run an example site on three local nodes and kill the leader; stop with Ctrl-C (CI=1 exits when done)
+demo: ## Run an example site on local nodes, and kill a database's node and the leader; stop with Ctrl-C (CI=1 exits when done)
 	@scripts/install-deps demo
 	@CI=$(CI) scripts/demo
 
@@ -44,6 +44,11 @@ site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FIL
 metal: ## Discover, install, update, rescue and wipe emulated machines (requires root; CI=1 exits when done)
 	@scripts/install-deps test
 	@CI=$(CI) scripts/metal
+
+.PHONY: upgrade-test
+upgrade-test: ## Upgrade emulated machines from 0.2.0, go back, and cut their power (requires root; CI=1 exits when done)
+	@scripts/install-deps test
+	@CI=$(CI) scripts/upgrade-test
 
 .PHONY: simulation
 simulation: # The tests that need simulated nodes. `onward` is not built, so that no server gets that feature.
