@@ -140,6 +140,26 @@ fn assert_manual(dir: &Path) {
     }
 }
 
+/// Earlier packages have the configuration as a conffile, for which dpkg prompts if both the user and the package change it.
+fn assert_upgrade_keeps_conffile(package: &Path) {
+    let machine = Machine::new();
+    let build = r"mkdir -p old/DEBIAN old/etc && chmod 755 old/DEBIAN && echo '# packaged' >old/etc/onward.toml &&
+        echo /etc/onward.toml >old/DEBIAN/conffiles &&
+        printf 'Package: onward\nVersion: 0.1\nArchitecture: all\nMaintainer: Onward\nDescription: old\n' >old/DEBIAN/control &&
+        dpkg-deb --root-owner-group --build old";
+    run(Command::new("sh")
+        .args(["-c", build])
+        .current_dir(machine.path("")));
+    let old = machine.path("old.deb");
+    machine.dpkg(&["--install", text(&old)]);
+    let config = machine.path("etc/onward.toml");
+    std::fs::write(&config, "# edited").expect("writable");
+    for next in [package, &old] {
+        machine.dpkg(&["--install", text(next)]);
+        assert_eq!(std::fs::read_to_string(&config).expect("a file"), "# edited");
+    }
+}
+
 #[test]
 fn the_package_installs_upgrades_and_leaves_the_data() {
     let made = tempfile::tempdir().expect("a directory");
@@ -161,6 +181,7 @@ fn the_package_installs_upgrades_and_leaves_the_data() {
         .arg(&data));
 
     machine.dpkg(&["--install", text(&package)]);
+    assert_upgrade_keeps_conffile(&package);
     let users = std::fs::read_to_string(machine.path("etc/passwd")).expect("users");
     assert!(users.contains("onward:"), "{users}");
     for page in ["onward.1.gz", "onward-serve.1.gz", "onward-kv-put.1.gz"] {

@@ -56,11 +56,30 @@ pub fn with(template: &str, settings: &[(&str, String)]) -> String {
 
 /// Whether `onward init` or `onward join` wrote this file, in which the addresses of a server with keys are in force.
 pub fn is_of_init(text: &str) -> bool {
-    let of_template = PACKAGED.lines().next().is_some_and(|first| text.contains(first));
     let all_set = |settings: &[&str]| settings.iter().all(|setting| is_set(text, setting));
     // Earlier releases wrote the address into each section.
     let has_address = is_set(text, "address") || all_set(&["dns.listen", "ingress.listen"]);
-    of_template && has_address && all_set(&["cluster", "http.listen", "peer.listen"])
+    has_packaged_heading(text) && has_address && all_set(&["cluster", "http.listen", "peer.listen"])
+}
+
+/// Whether the file sets only what a package installs. The package of an earlier release has other comments and sections.
+fn is_unedited(text: &str) -> bool {
+    let settings = |text: &str| {
+        let mut table = text.parse::<toml::Table>().ok()?;
+        table.retain(|_, value| !is_empty_section(value));
+        Some(table)
+    };
+    has_packaged_heading(text) && settings(text) == settings(PACKAGED)
+}
+
+fn is_empty_section(value: &toml::Value) -> bool {
+    value
+        .as_table()
+        .is_some_and(|section| section.values().all(is_empty_section))
+}
+
+fn has_packaged_heading(text: &str) -> bool {
+    PACKAGED.lines().next().is_some_and(|first| text.contains(first))
 }
 
 /// The configuration in an edited file; `None` if the file is missing, or still as a package installed it.
@@ -69,7 +88,7 @@ pub fn existing(path: &Path) -> anyhow::Result<Option<Config>> {
         .try_exists()
         .with_context(|| format!("cannot read {}", path.display()))?
     {
-        true if super::text_of(path)? != PACKAGED => Config::read(path).map(Some),
+        true if !is_unedited(&super::text_of(path)?) => Config::read(path).map(Some),
         _ => Ok(None),
     }
 }
@@ -108,7 +127,7 @@ pub fn write(path: &Path, settings: &[(&str, String)]) -> anyhow::Result<Config>
     config.check()?;
     match std::fs::read_to_string(path) {
         // The second case is the file of an earlier attempt.
-        Ok(found) if found == PACKAGED || found == text => {}
+        Ok(found) if is_unedited(&found) || found == text => {}
         Ok(_) => bail!("{file} already exists; move it, or choose another file with --config"),
         Err(error) if error.kind() == ErrorKind::NotFound => {}
         Err(error) => return Err(error).with_context(|| format!("cannot read {file}")),
@@ -138,6 +157,14 @@ mod tests {
             "fd00::4".parse().expect("an address"),
         );
         assert_eq!(six, "listen = '[fd00::4]:7400'");
+    }
+
+    #[test]
+    fn the_file_of_an_earlier_package_is_unedited() {
+        let earlier = PACKAGED.replace("[offload]\n", "").replace("#keep = 7\n", "");
+        assert!(earlier != PACKAGED && is_unedited(&earlier));
+        assert!(!is_unedited(&PACKAGED.replace("#keep = 7", "keep = 7")));
+        assert!(!is_unedited(&PACKAGED.replace("/var/lib/onward", "/srv/onward")));
     }
 
     #[test]
