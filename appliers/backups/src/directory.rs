@@ -14,7 +14,7 @@ use tokio::io::AsyncWriteExt;
 use uuid::Uuid;
 
 /// How old an unfinished backup of another node is when it is deleted.
-const STALE: Duration = Duration::from_secs(24 * 60 * 60);
+pub(crate) const STALE: Duration = Duration::from_secs(24 * 60 * 60);
 
 const LOCAL_FILE_SYSTEMS: [FsType; 7] = [
     statfs::EXT4_SUPER_MAGIC,

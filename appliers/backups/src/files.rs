@@ -6,6 +6,7 @@
 
 use crate::Scheduled;
 use crate::destination::{Name, Upload};
+use crate::directory::STALE;
 use anyhow::{Result, ensure};
 use onward_statemachine::backup::files_folder;
 use onward_statemachine::files::Digest;
@@ -76,17 +77,21 @@ impl Scheduled {
         Ok(())
     }
 
-    /// Deletes the content that no list has but those of old backups, which are not among `names` of `cluster` any more. A list
-    /// that is newer than all of them is of a backup that is being taken.
-    pub(crate) async fn sweep_files(&self, cluster: Uuid, names: &[Name]) -> Result<()> {
+    /// Deletes the content that only the `deleted` backups have. A list without a backup may be that of a former leader who is
+    /// still uploading, whatever its revision, so it counts until it is [`STALE`].
+    pub(crate) async fn sweep_files(&self, cluster: Uuid, kept: &[Name], deleted: &[Name]) -> Result<()> {
         let folder = files_folder(cluster);
         let there = self.asked(self.destination.names_in(&folder)).await?;
-        let newest = names.iter().map(|name| name.revision).max();
-        let is_old = |file: &str| {
-            let name = file.strip_suffix(LIST).and_then(Name::parse);
-            name.is_some_and(|name| !names.contains(&name) && Some(name.revision) <= newest)
+        let stale_ms = self.now().0.saturating_sub(STALE.as_millis() as u64);
+        let backup_of = |file: &str| {
+            file.strip_suffix(LIST)
+                .and_then(Name::parse)
+                .filter(|name| !kept.contains(name))
         };
-        let (lists, others): (Vec<_>, Vec<_>) = there.iter().partition(|file| is_old(file));
+        let is_old = |name: Name| deleted.contains(&name) || name.taken_at_ms < stale_ms;
+        let (lists, others): (Vec<_>, Vec<_>) =
+            there.iter().partition(|file| backup_of(file).is_some_and(is_old));
+        let is_uploading = others.iter().any(|file| backup_of(file).is_some());
         if lists.is_empty() {
             return Ok(());
         }
@@ -102,7 +107,7 @@ impl Scheduled {
         let is_unneeded = |file: &&String| match file.parse::<Digest>() {
             Ok(digest) => !needed.contains(&digest),
             // Leftovers of interrupted uploads.
-            Err(_) => file.ends_with(".part"),
+            Err(_) => file.ends_with(".part") && !is_uploading,
         };
         // Delete the lists last: after an interruption they lead to the remaining content.
         for file in there.iter().filter(is_unneeded).chain(lists) {

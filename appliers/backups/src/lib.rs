@@ -144,7 +144,7 @@ impl Scheduled {
             self.state().kept -= 1;
         }
         let kept: Vec<_> = names.into_iter().filter(|name| !old.contains(name)).collect();
-        self.sweep_files(name.cluster, &kept).await?;
+        self.sweep_files(name.cluster, &kept, &old).await?;
         self.state().untaken = None;
         Ok(summary)
     }

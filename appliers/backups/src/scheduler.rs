@@ -33,6 +33,10 @@ impl Scheduler {
         }
     }
 
+    fn is_due(&self) -> bool {
+        self.has_listed && Instant::now() >= self.retry_at && self.schedule.due()
+    }
+
     async fn list(&mut self, pass: &Pass) {
         let (schedule, cluster) = (&self.schedule, pass.status.cluster_id);
         let listed = schedule.look(cluster, false).await;
@@ -70,10 +74,14 @@ impl Applier for Scheduler {
         if !leads {
             return Ok(Next::new("idle: this task runs only on the leader"));
         }
-        let schedule = &self.schedule;
-        if self.has_listed && Instant::now() >= self.retry_at && schedule.due() {
+        if self.is_due() {
             pass.set_state("waiting for app data backups");
-            apps::back_up(pass, schedule.interval).await;
+            apps::back_up(pass, self.schedule.interval).await;
+            // That can take minutes, in which another leader may have taken this backup.
+            self.list(pass).await;
+        }
+        if self.is_due() {
+            let schedule = &self.schedule;
             pass.set_state("taking a backup");
             match schedule.take().await {
                 Ok(summary) => {
@@ -98,12 +106,12 @@ impl Applier for Scheduler {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::destination::Name;
     use crate::{Destination, config};
     use onward_node::testing::{Alone, SingleNode};
+    use onward_statemachine::backup::files_folder;
 
-    #[tokio::test]
-    async fn the_leader_takes_one_backup_in_an_interval_and_a_follower_none() {
-        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+    fn schedule(node: &Arc<SingleNode>, dir: &tempfile::TempDir) -> Arc<Scheduled> {
         let config = config::Backup {
             interval_s: 3600,
             directory: Some(dir.path().to_owned()),
@@ -113,7 +121,40 @@ mod tests {
             onward_appliers_files::open(&Default::default(), dir.path(), &node.context(), Arc::new(Alone))
                 .unwrap();
         let destination = Destination::of(&config, None).unwrap().unwrap();
-        let schedule = Scheduled::new(&config, destination, node.context(), (node.clone(), files));
+        Scheduled::new(&config, destination, node.context(), (node.clone(), files))
+    }
+
+    #[tokio::test]
+    async fn retention_spares_the_files_of_a_backup_that_a_former_leader_is_still_taking() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+        let cluster = uuid::Uuid::max();
+        let folder = dir.path().join(files_folder(cluster));
+        std::fs::create_dir(&folder).unwrap();
+        let [deleted, unfinished, kept] = [1, 2, 3].map(|revision| {
+            let name = Name {
+                cluster,
+                revision,
+                taken_at_ms: 0,
+            };
+            let digest = revision.to_string().repeat(64);
+            std::fs::write(folder.join(format!("{name}.list")), format!("{digest} 0\n")).unwrap();
+            std::fs::write(folder.join(&digest), "").unwrap();
+            (name, folder.join(digest))
+        });
+        schedule(&node, &dir)
+            .sweep_files(cluster, &[kept.0], &[deleted.0])
+            .await
+            .unwrap();
+        assert_eq!(
+            [deleted.1, unfinished.1, kept.1].map(|file| file.exists()),
+            [false, true, true]
+        );
+    }
+
+    #[tokio::test]
+    async fn the_leader_takes_one_backup_in_an_interval_and_a_follower_none() {
+        let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
+        let schedule = schedule(&node, &dir);
         let mut scheduler = Scheduler::new(schedule.clone());
         for (leads, taken) in [(false, 0), (true, 1), (true, 1)] {
             let mut pass = node.pass::<Scheduler>();
