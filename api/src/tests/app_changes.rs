@@ -123,3 +123,21 @@ async fn a_secret_stays_while_the_live_release_uses_it() {
     site.deploy_web().await;
     site.send("DELETE", "/v1/secrets/db", &[], "").await.ok();
 }
+
+#[tokio::test]
+async fn a_push_to_an_app_that_is_being_deleted_is_refused() {
+    let site = Site::new();
+    site.propose(json!({"System": {"RaiseFeatureLevel": {"level": 12}}}))
+        .await;
+    let spec = json!({"source": {"repository": "onward:web", "ref": "main"}, "run": "./serve"});
+    site.json("PUT", "/v1/apps/web", &spec).await.ok();
+    site.send("DELETE", "/v1/apps/web", &[], "").await.ok();
+    let response = site
+        .raw("GET", "/git/web/info/refs?service=git-receive-pack", &[], "")
+        .await;
+    let body = axum::body::to_bytes(response.into_body(), 1 << 20)
+        .await
+        .expect("a body");
+    let text = String::from_utf8_lossy(&body);
+    assert!(text.contains("ERR app `web` is being deleted"), "{text}");
+}

@@ -146,6 +146,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Instances.Detect", "the node that works on the rollout"),
     ("Instances.ReportHook", "the leader, after the post-deploy hook"),
     ("Secrets.Discard", "the leader, for an add-on"),
+    ("Apps.DeleteLastCopy", "a user, on a route of its own"),
     ("Apps.Preview", "the leader, for a branch"),
     (
         "Certificates.Put",

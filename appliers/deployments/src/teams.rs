@@ -33,7 +33,8 @@ impl Applier for TeamLifeCycle {
     const PROPOSE_DEADLINE: Duration = crate::PROPOSE_DEADLINE;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        for name in pass.read(|view| ended(view, pass.now())) {
+        let now = pass.now();
+        for name in pass.read(|view| ended(view, now)) {
             pass.propose(Command::Teams(teams::Command::Suspend { name }))
                 .await?;
         }
@@ -53,7 +54,7 @@ impl Applier for TeamLifeCycle {
                     command,
                 ]);
                 // A refusal would be logged again in every pass.
-                let refusal = match pass.read(|view| rehearse(view, pass, &batch)) {
+                let refusal = match pass.read(|view| rehearse(view, now, &batch)) {
                     None => match pass.propose(batch).await? {
                         Outcome::Refused { refusal, .. } => Some(refusal),
                         Outcome::Accepted { .. } => None,
@@ -84,11 +85,11 @@ impl Applier for TeamLifeCycle {
 
 fn rehearse(
     view: &dyn View,
-    pass: &Pass,
+    now: Millis,
     command: &Command,
 ) -> Result<Option<onward_statemachine::Refusal>, Fault> {
     let actor = onward_statemachine::Actor::new(crate::ACTOR);
-    match onward_statemachine::apply::rehearse(view, pass.now(), &actor, command) {
+    match onward_statemachine::apply::rehearse(view, now, &actor, command) {
         Ok(_) => Ok(None),
         Err(onward_statemachine::Stop::Refuse(refusal)) => Ok(Some(refusal)),
         Err(onward_statemachine::Stop::Fault(fault)) => Err(fault),
@@ -189,7 +190,7 @@ fn delete_app(
                 .parent
                 .is_none_or(|parent| parent.branch.is_some())
         {
-            commands.push(Command::Apps(apps::Command::Delete {
+            commands.push(Command::Apps(apps::Command::DeleteLastCopy {
                 name: app.clone(),
                 expect: None,
             }));
@@ -198,24 +199,22 @@ fn delete_app(
             .obstacles
             .push(format!("app `{app}` or one of its add-ons still exists"));
     } else {
-        let copies = data::directories(view, &app)?.copies;
-        for copy in &copies {
-            let has_left = has_left(view, servers, copy.node)?;
-            if has_left || copy.order != Some(Order::Delete) {
-                commands.push(
-                    DirectoryCommand::Delete {
-                        id: copy.id(),
-                        has_left,
-                    }
-                    .on(&app),
-                );
+        let mut is_waiting = false;
+        for copy in data::directories(view, &app)?.copies {
+            // A copy on a removed node stays on record. That blocks the name, and deletes the copy if the machine joins again.
+            if copy.order != Some(Order::Delete) {
+                let id = copy.id();
+                commands.push(DirectoryCommand::Delete { id, has_left: false }.on(&app));
+            } else if has_left(view, servers, copy.node)? {
+                continue;
             }
+            is_waiting = true;
             steps.obstacles.push(format!(
-                "node {} has yet to delete data of app `{app}`; start that node, or remove it",
+                "node {} has yet to delete data of app `{app}`; if that node is down, start it or remove it",
                 copy.node
             ));
         }
-        if copies.is_empty() && data::get(view, &app)?.is_some() {
+        if !is_waiting && data::get(view, &app)?.is_some() {
             commands.push(Command::AppData(data::Command::GiveUp { app: app.clone() }));
         }
         let holders = teams::holders_of(view, &app)?.into_iter();
@@ -245,8 +244,13 @@ fn delete_team(view: &dyn View, team: &str) -> Result<Vec<Command>, Fault> {
             }));
         }
     }
+    let is_own = |role: &String| access::team_of_role(role).is_some_and(|(own, _)| own == team);
+    for (name, roles) in access::session_roles(view)? {
+        if !roles.is_empty() && roles.iter().all(is_own) {
+            commands.push(Command::Access(access::Command::RevokeToken { name }));
+        }
+    }
     for (name, token) in access::tokens_of_team(view, team)? {
-        let is_own = |role: &String| access::team_of_role(role).is_some_and(|(own, _)| own == team);
         if token.roles.iter().all(is_own) {
             commands.push(Command::Access(access::Command::RevokeToken { name }));
             continue;
@@ -262,4 +266,53 @@ fn delete_team(view: &dyn View, team: &str) -> Result<Vec<Command>, Fault> {
         name: team.to_owned(),
     }));
     Ok(commands)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::SingleNode;
+
+    #[tokio::test]
+    async fn data_on_a_removed_node_does_not_pass_to_the_next_owner_of_the_name() {
+        let node = SingleNode::newest();
+        node.accept_json(r#"{"Teams": {"Set": {"name": "red", "quota": {}}}}"#);
+        node.accept_json(
+            r#"{"Teams": {"Assign": {"team": "red", "objects": [{"kind": "App", "name": "notes"}]}}}"#,
+        );
+        let app = Name("notes".to_owned());
+        let observed = data::Observation {
+            identity: data::Identity {
+                id: uuid::Uuid::max(),
+                generation: 1,
+            },
+            path: "/srv/notes".to_owned(),
+            kind: data::Kind::InPlace,
+            is_empty: false,
+            usage: None,
+        };
+        let report = |id| DirectoryCommand::Report {
+            store: uuid::Uuid::max(),
+            node: NodeId(id),
+            directories: vec![observed.clone()],
+        };
+        node.accept(report(1001).on(&app));
+        node.accept_json(r#"{"Teams": {"Purge": {"name": "red"}}}"#);
+        for _ in 0..3 {
+            node.run_once(&mut TeamLifeCycle).await.expect("a pass");
+        }
+        assert!(!node.read(|view| teams::exists(view, "red")));
+        let object = Object {
+            kind: Owned::App,
+            name: app.0.clone(),
+        };
+        assert!(!node.read(|view| teams::is_free(view, &object)));
+
+        node.accept(report(1002).on(&app));
+        let copies = node.read(|view| data::directories(view, &app)).copies;
+        assert_eq!(
+            Vec::from_iter(copies.iter().map(|copy| copy.order)),
+            [Some(Order::Delete)]
+        );
+    }
 }

@@ -175,6 +175,8 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
     } else {
         BTreeSet::from_iter(team.alarms)
     };
+    let names = team.objects.iter().chain(&team.reserved);
+    let apps = Vec::from_iter(names.filter_map(|it| it.strip_prefix("app/")));
     let done = session.client.team_purge(name).await?;
     session.output.message("deleting");
     let started = Instant::now();
@@ -201,7 +203,27 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
             _ => tokio::time::sleep(POLL_INTERVAL).await,
         }
     }
+    let mut left = Vec::new();
+    for app in apps {
+        let copies = match session.client.app_data_copies(app).await {
+            Err(error) if error.is_not_found() => continue,
+            listed => listed?.value.copies,
+        };
+        left.extend(
+            copies
+                .iter()
+                .map(|copy| format!("{} on node {}", copy.path, copy.node)),
+        );
+    }
     session.output.done(&done, |_| {
-        format!("deleted team `{name}` and everything that it owned")
+        let deleted = format!("deleted team `{name}` and everything that it owned");
+        if left.is_empty() {
+            return deleted;
+        }
+        format!(
+            "{deleted}, except on removed nodes: {}. Erase those disks, or let the machines join again. The names of those apps \
+             stay blocked until you run `onward team assign`",
+            printable(&left.join(", "))
+        )
     })
 }

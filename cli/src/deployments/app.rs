@@ -44,7 +44,7 @@ commands! {
         /// Show the webhook URL and secret to configure on your Git server
         #[command(name = "webhook", alias = "hook", after_help = examples!["app webhook hello"])]
         Hook(Name) => hook,
-        /// Stop and delete an app
+        /// Stop an app, and delete it with its settings, releases and backups; its data directory and add-ons remain
         #[command(visible_alias = "rm", after_help = examples!["app delete hello --yes"])]
         Delete(Delete) => delete,
         /// Start an app
@@ -52,7 +52,7 @@ commands! {
         Start(Start) => start,
         /// Stop an app
         #[command(after_help = examples!["app stop hello --yes"])]
-        Stop(Delete) => stop,
+        Stop(Stop) => stop,
         /// Change the number of replicas of an app
         #[command(after_help = examples!["app scale hello 3", "app scale shop web=2 mail=0 agent=all"])]
         Scale(declare::Scale) => declare::scale,
@@ -136,9 +136,19 @@ pub struct Name {
     app: String,
 }
 
-/// Arguments of `app delete` and `app stop`.
+/// Arguments of `app delete`.
 #[derive(Debug, Args)]
 pub struct Delete {
+    #[command(flatten)]
+    target: Stop,
+    /// Delete the app even if its data directory is unavailable, so that its backups are the only copy
+    #[arg(long)]
+    delete_last_copy: bool,
+}
+
+/// Arguments of `app stop`.
+#[derive(Debug, Args)]
+pub struct Stop {
     /// The name of the app
     app: String,
     /// Fail unless the app was last modified at this revision
@@ -251,7 +261,7 @@ async fn get(session: &mut Session<'_>, Name { app: name }: Name) -> Result {
 }
 
 async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
-    let Delete { app, expect, yes } = arguments;
+    let Stop { app, expect, yes } = arguments.target;
     let App {
         data,
         spec,
@@ -259,27 +269,34 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
         children,
         ..
     } = session.client.app_get(&app).await?.value;
-    let with = if spec.source.repository == format!("onward:{app}") {
-        " and its Git repository"
+    let mut parts = Vec::new();
+    if data.is_some() || !spec.services.is_empty() {
+        parts.push("its backups".to_owned());
+    }
+    if !spec.services.is_empty() {
+        parts.push(format!("its services ({})", children.join(", ")));
+    }
+    if spec.source.repository == format!("onward:{app}") {
+        parts.push("its Git repository".to_owned());
+    }
+    let with = if parts.is_empty() {
+        String::new()
     } else {
-        ""
-    };
-    let with = if spec.services.is_empty() {
-        with.to_owned()
-    } else {
-        format!(
-            " with its backups and its services ({}){with}",
-            children.join(", ")
-        )
+        format!(" with {}", parts.join(" and "))
     };
     let owner = spec.service.map_or_else(|| app.clone(), |service| service.group);
     // Those of a preview are removed.
     let data = data.filter(|_| parent.is_none());
-    let pool = match &data {
-        Some(data) => super::node::pool_of(session, data.node).await,
+    let loss = match &data {
+        Some(data) if data.waiting_since.is_some() => Some(format!(
+            "its data directory is on node {}, which is unreachable",
+            data.node
+        )),
+        Some(data) => super::node::pool_of(session, data.node)
+            .await
+            .map(|pool| format!("its data is lost when node pool {pool} terminates the machine")),
         None => None,
     };
-    let loss = pool.map(|pool| format!("its data is lost when node pool {pool} terminates the machine"));
     let warning = loss.as_ref().map(|loss| format!(" ({loss})")).unwrap_or_default();
     session
         .output
@@ -289,7 +306,12 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     } else {
         Vec::new()
     };
-    let done = session.client.app_delete(&app, expect).await?;
+    let keeps_data = data.is_some() || !addons.is_empty();
+    let done = if arguments.delete_last_copy {
+        session.client.app_delete_last_copy(&app, expect).await?
+    } else {
+        session.client.app_delete(&app, expect).await?
+    };
     session.output.done(&done, |done| {
         let deleted = format!("app {app}: deletion requested at revision {}", done.revision);
         match (data, loss) {
@@ -305,6 +327,12 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
         let kind = printable(&addon.addon);
         session.output.message(&format!(
             "add-on {kind} and its data remain; to delete them, run `onward addon remove {app} {kind}`"
+        ));
+    }
+    if keeps_data && !spec.auth.is_empty() {
+        session.output.message(&format!(
+            "warning: the sign-in rules were deleted, so a new app named {app} would serve that data to everyone; \
+             declare it with `onward app set --auth` before you deploy it"
         ));
     }
     Ok(())
@@ -345,8 +373,8 @@ async fn start(session: &mut Session<'_>, arguments: Start) -> Result {
     })
 }
 
-async fn stop(session: &mut Session<'_>, arguments: Delete) -> Result {
-    let Delete { app, expect, yes } = arguments;
+async fn stop(session: &mut Session<'_>, arguments: Stop) -> Result {
+    let Stop { app, expect, yes } = arguments;
     session.output.confirm(&format!("stop app {app}"), yes)?;
     let done = session.client.app_stop(&app, expect).await?;
     session.output.done(&done, |done| {

@@ -191,6 +191,10 @@ async fn before_push(context: &Context, name: &Name) -> Result<pushes::Refs, Str
         Ok((apps::get(view, name)?, pushes::repository(view, name)?.refs))
     });
     match read.await.map_err(|denied| context.api.explain(denied))?.value {
+        // Git would report that the refs are up to date, shortly before they are deleted.
+        (Some(row), _) if row.deleting => Err(format!(
+            "app `{name}` is being deleted; push again once `onward app list` no longer shows it"
+        )),
         (Some(row), _) if row.spec.source.pushed_to().as_ref() != Some(name) => {
             Err(match row.spec.source.pushed_to() {
                 Some(other) => {

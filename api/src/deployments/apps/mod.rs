@@ -102,6 +102,8 @@ codes!(apps::Refusal {
     HostReserved => 403 "app_host_reserved",
     /// The app runs an add-on and can be deleted only by removing the add-on.
     ServesAddon => 409 "app_serves_addon",
+    /// The app's data directory is unavailable, so deleting the app would delete the only copy of its data.
+    LastCopy => 409 "app_last_copy",
 });
 
 pub(crate) fn delete(app: AppName) -> Result<Command, Invalid> {

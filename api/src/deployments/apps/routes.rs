@@ -20,6 +20,13 @@ use std::borrow::Cow;
 
 const APPS: Cursors = Cursors("apps");
 
+query! {
+    Deletion {
+        /// Delete the app even if its data directory is unavailable, so that its backups are the only copy.
+        last_copy: Option<bool>,
+    }
+}
+
 endpoints! {
     tag "deployments";
 
@@ -35,9 +42,9 @@ endpoints! {
     APP_SET => set,
         Named(Write, App), writes_if_match, query<SetApp>, body<Spec>, answer<Configured>;
 
-    /// Delete an app after its instances have stopped
+    /// Delete an app and its backups, after its instances have stopped
     APP_DELETE => delete,
-        Named(Write, App), writes_if_match, done;
+        Named(Write, App), writes_if_match, query<Deletion>, done;
 
     /// Start a stopped app
     APP_START => start,
@@ -217,11 +224,19 @@ async fn set(
     })
 }
 
-async fn delete(app: App, Path(name): Path<String>, Conditional { call, expect }: Conditional) -> Answer {
+async fn delete(
+    app: App,
+    Path(name): Path<String>,
+    OptionalParams(deletion): OptionalParams<Deletion>,
+    Conditional { call, expect }: Conditional,
+) -> Answer {
     let name = Name(name);
-    app.propose(call, AnyCommand::Apps(apps::Command::Delete { name, expect }))
-        .await?
-        .answer()
+    let command = if deletion.last_copy == Some(true) {
+        apps::Command::DeleteLastCopy { name, expect }
+    } else {
+        apps::Command::Delete { name, expect }
+    };
+    app.propose(call, AnyCommand::Apps(command)).await?.answer()
 }
 
 async fn start(app: App, Path(name): Path<String>, Conditional { call, expect }: Conditional) -> Answer {

@@ -70,9 +70,16 @@ pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
     listed.value.addons.retain(|addon| addon.addon == target.kind);
     let members = Vec::from_iter(listed.value.addons.iter().flat_map(|addon| &addon.members));
     if members.iter().all(|member| member.role == "retired") {
-        session.output.message(&format!(
-            "{target} is not replicated; see `onward addon set --help` for --replicas"
-        ));
+        let is_wanted = listed
+            .value
+            .addons
+            .iter()
+            .any(|addon| addon.options.replicas > Some(1));
+        session.output.message(&if is_wanted {
+            format!("{target} has no standbys yet; see `onward addon list -o wide`")
+        } else {
+            format!("{target} is not replicated; see `onward addon set --help` for --replicas")
+        });
     }
     session.output.show(&listed, |_| {
         let mut table = Table::new(&["MEMBER", "NODE", "ROLE", "LAG", "SIZE"], &[]);

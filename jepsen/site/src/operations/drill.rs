@@ -4,8 +4,8 @@ use super::restore_cluster::restore_on;
 use super::{Random, pick};
 use crate::checks::{Check, violation};
 use crate::clients::read_keys;
-use crate::operator::{pause, text};
-use crate::site::{SPARE, Site};
+use crate::operator::{items, pause, text};
+use crate::site::{Database, SPARE, Site};
 use anyhow::ensure;
 use std::time::Duration;
 
@@ -30,6 +30,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         violation(Check::Backups, failure)
     );
 
+    try_to_delete_last_copies(site).await?;
     // A drill may refuse any of this. The checks of the records show whether it reached production.
     site.run_on(spare, "kv put only-in-the-drill x", "").await;
     let app = pick(&site.apps, &mut random);
@@ -55,5 +56,22 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         !site.receiver.has_logged("only-in-the-drill"),
         violation(Check::Drill, "the drill sent to production's log drain")
     );
+    Ok(())
+}
+
+/// The drill has none of the data directories, so the backups are all that it has.
+async fn try_to_delete_last_copies(site: &Site<'_>) -> anyhow::Result<()> {
+    let spare = site.host(SPARE);
+    for app in site.apps.iter().filter(|app| app.database == Database::Sqlite) {
+        let name = app.holder();
+        let query = async |path: String| site.try_query(spare, &path).await.unwrap_or_default();
+        if !query(format!("apps/{name}")).await["data"].is_null()
+            && !items(&query(format!("apps/{name}/backups")).await["backups"]).is_empty()
+        {
+            let deleted = site.run_on(spare, &format!("app delete {name} --yes"), "").await;
+            let failure = format!("`app delete {name}` deleted the only copy of its data");
+            ensure!(!deleted.is_ok(), violation(Check::Backups, failure));
+        }
+    }
     Ok(())
 }

@@ -52,6 +52,12 @@ impl Client {
         self.call(call.if_match(expect)).await
     }
 
+    /// Deletes an app even if its backups are the only copy of its data.
+    pub async fn app_delete_last_copy(&self, app: &str, expect: Option<u64>) -> Done {
+        let call = APP_DELETE.with(&[&app])?.query("last_copy", "true");
+        self.call(call.if_match(expect)).await
+    }
+
     /// Starts a stopped app.
     pub async fn app_start(&self, app: &str, expect: Option<u64>) -> Done {
         let call = APP_START.with(&[&app])?;

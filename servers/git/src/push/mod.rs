@@ -16,7 +16,7 @@ use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
 use onward_statemachine::deployments::instances::Step;
 use onward_statemachine::deployments::pushes::{self, BRANCHES, Refs};
-use onward_statemachine::deployments::{DETECTION_FEATURE_LEVEL, instances, releases};
+use onward_statemachine::deployments::{DETECTION_FEATURE_LEVEL, data, instances, releases};
 use onward_statemachine::{Actor, Command, Fault, Revision, View, files, system};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -246,6 +246,12 @@ impl Push {
             lines += &format!("\n{app}: detected {kind}");
             kind.declaration(app, branch)
         };
+        if self.read(|view| data::get(view, app)).is_some() {
+            lines += &format!(
+                "\nwarning: {app} continues with the data of a deleted app of that name, but without its sign-in rules \
+                 and variables; see `onward app data list {app}`"
+            );
+        }
         spec.delivery.previews = self.read(apps::automatic_previews);
         if self
             .context

@@ -10,7 +10,7 @@ use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::{addons, builds, instances, pushes, releases};
+use crate::deployments::{addons, builds, data, instances, pushes, releases};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,12 @@ pub enum Command {
     Remove { name: Name },
     /// Declare the preview of a branch of an app. From feature level 10 on.
     Preview { name: Name, branch: String },
+    /// Like `Delete`, even if the app's backups are the only copy of its data. From feature level 12 on.
+    DeleteLastCopy {
+        name: Name,
+        /// The app's expected modified revision.
+        expect: Option<Revision>,
+    },
 }
 
 impl Properties for Command {
@@ -56,7 +62,10 @@ impl Properties for Command {
         match self {
             Command::Set { .. } | Command::Preview { .. } => DiskEffect::Grows,
             Command::Start { .. } => DiskEffect::Keeps,
-            Command::Stop { .. } | Command::Delete { .. } | Command::Remove { .. } => DiskEffect::Frees,
+            Command::Stop { .. }
+            | Command::Delete { .. }
+            | Command::DeleteLastCopy { .. }
+            | Command::Remove { .. } => DiskEffect::Frees,
         }
     }
 
@@ -64,6 +73,7 @@ impl Properties for Command {
         match self {
             Command::Set { spec, .. } => app_spec::feature_level(spec),
             Command::Preview { .. } => pushes::FEATURE_LEVEL,
+            Command::DeleteLastCopy { .. } => data::DIRECTORIES_FEATURE_LEVEL,
             Command::Delete { .. }
             | Command::Start { .. }
             | Command::Stop { .. }
@@ -106,6 +116,7 @@ impl Needs for Command {
         match self {
             Command::Set { name, .. }
             | Command::Delete { name, .. }
+            | Command::DeleteLastCopy { name, .. }
             | Command::Start { name, .. }
             | Command::Stop { name, .. } => need(Verb::Write, Kind::App, Objects::named(&name.0)),
             Command::Remove { .. } | Command::Preview { .. } => {
@@ -122,7 +133,7 @@ pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
 pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
     match command {
         Command::Set { name, spec, expect } => decide_set(view, ctx, name, spec, *expect),
-        Command::Delete { name, expect } => {
+        Command::Delete { name, expect } | Command::DeleteLastCopy { name, expect } => {
             let app = expected(view, name, *expect)?;
             if app.deleting {
                 return Ok(Accepted::unchanged());
@@ -138,6 +149,14 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 });
             }
             addons::check_deletable(view, name)?;
+            // A preview's data goes with it, and the removal of an add-on has already named its data.
+            if matches!(command, Command::Delete { .. })
+                && app.spec.delivery.parent.is_none()
+                && addons::served_by(view, name)?.is_none()
+                && data::exists_only_in_backups(view, name)?
+            {
+                return refuse(Refusal::LastCopy { app: name.clone() });
+            }
             let mut events = vec![Event::Deleted { name: name.clone() }];
             events.extend(family::release_all(view, name)?);
             Ok(Accepted::events(events))

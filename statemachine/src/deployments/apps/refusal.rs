@@ -187,6 +187,10 @@ pub enum Refusal {
     Regrouped {
         app: Name,
     },
+    /// Deleting the app would delete the only copy of its data.
+    LastCopy {
+        app: Name,
+    },
 }
 
 impl Refusal {
@@ -252,6 +256,9 @@ impl Refusal {
             Self::Image { image, rule } => format!("image `{image}` is not allowed: {rule}"),
             Self::Regrouped { app } => format!(
                 "app `{app}` already exists or has data, so it cannot join, leave or become a group; choose another name"
+            ),
+            Self::LastCopy { app } => format!(
+                "the data directory of app `{app}` is unavailable, so the backups that would be deleted with the app may be the only copy; run `onward app restore {app}` or `onward app download {app}` first, or use `onward app delete {app} --delete-last-copy`"
             ),
             Self::Container { field, rule } => format!("{field}: {rule}"),
             Self::Replicas { replicas } => {

@@ -6,6 +6,7 @@ use super::{
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, View};
 use crate::deployments::apps::Name;
 use crate::keys;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
@@ -384,6 +385,16 @@ pub(super) const DIRECTORIES: Table<Name, Directories> = Table::new(keys::APP_DI
 
 pub fn directories(view: &dyn View, app: &Name) -> Result<Directories, Fault> {
     Ok(DIRECTORIES.get(view, app)?.unwrap_or_default())
+}
+
+/// Whether an app has backups, but cannot use its directory. Always `false` below [`DIRECTORIES_FEATURE_LEVEL`].
+pub fn exists_only_in_backups(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    let Some(data) = super::get(view, app)? else {
+        return Ok(false);
+    };
+    Ok(system::gate(view)?.feature_level >= DIRECTORIES_FEATURE_LEVEL
+        && !super::backups(view, app)?.kept.is_empty()
+        && directories(view, app)?.is_lost(Some(&data)))
 }
 
 pub fn all_directories(view: &dyn View) -> Result<Vec<(Name, Directories)>, Fault> {

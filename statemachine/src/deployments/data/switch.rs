@@ -317,7 +317,11 @@ impl Draft<'_> {
         if is_disposable {
             self.reject_upload(self.row.origin.filter(|_| self.row.origin != previous.origin));
         }
-        self.record_failure(if previous.was_usable {
+        let was_reachable = previous
+            .data
+            .as_ref()
+            .is_none_or(|data| data.waiting_since.is_none());
+        self.record_failure(if previous.was_usable && was_reachable {
             Failure::Reverted(reason)
         } else {
             Failure::StillUnusable(reason)
