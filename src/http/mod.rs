@@ -170,7 +170,7 @@ async fn serve_connection(
     };
     let mut former_keys = tls.ended.clone();
     former_keys.mark_unchanged();
-    let peer = peer.with_certificate(tls.name_of(chain));
+    let peer = peer.with_certificate(tls.client_of(chain));
     tokio::select! {
         ended = serve_requests(stream, slot, peer, encrypted, stop) => ended,
         // The certificate was issued by keys that have been retired.

@@ -61,7 +61,7 @@ fn router(server: Arc<Server>) -> Router {
                 request,
                 etcd::Peer {
                     address: peer.address(),
-                    certificate: peer.certified_name(),
+                    certificate: peer.certificate().and_then(Result::ok),
                     on_sign_in,
                 },
             )

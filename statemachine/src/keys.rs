@@ -209,6 +209,10 @@ pub const KEY_RENEWAL: u8 = 0xa2;
 pub const INVITATION_ISSUERS: u8 = 0xa3;
 /// The issuers of the join tokens of agents, by hash.
 pub const JOIN_TOKEN_ISSUERS: u8 = 0xa4;
+/// The token that set another token's password, by the name of the latter.
+pub const PASSWORD_SETTERS: u8 = 0xa5;
+/// When a token of each name was last revoked.
+pub const TOKEN_REVOCATIONS: u8 = 0xa6;
 
 /// Certificates for HTTPS by name.
 pub const CERTIFICATES: u8 = 0x59;

@@ -1,8 +1,10 @@
 //! Users, roles and client certificates on a secured cluster.
 
 use super::Etcdctl;
-use crate::support::command::words;
+use crate::support::command::{run, said, words};
+use crate::support::eventually;
 use crate::support::secure::Secure;
+use chrono::Utc;
 
 #[test]
 fn users_and_roles_limit_what_clients_can_do() {
@@ -66,4 +68,49 @@ fn users_and_roles_limit_what_clients_can_do() {
     root.ok("role delete shop");
     root.ok("user delete shop");
     shop.fails("get /shop/a", "authentication failed");
+}
+
+#[test]
+fn nothing_from_a_stolen_laptop_works_after_the_documented_response() {
+    let site = Secure::start(1);
+    let anonymous = Etcdctl::at(&format!("https://{}", site.text("/nodes/0/etcd")))
+        .with(&format!("--cacert {}", site.text("/ca_file")));
+    let certificate = |name: &str, file: &str| {
+        let path = site.dir.path().join(file);
+        let data_dir = format!("{}/data", site.text("/nodes/0/dir"));
+        let issued = site.ok(&["certificate", name, "--data-dir", &data_dir], "");
+        std::fs::write(&path, issued).expect("writable");
+        anonymous.with(&format!("--cert {0} --key {0}", path.display()))
+    };
+    site.ok(&words("token create ann --role admin"), "");
+    site.ok(&words("token create shop --role reader"), "");
+    let stolen = certificate("ann", "stolen.pem");
+    let issued = Utc::now().timestamp();
+    stolen.ok("user add helper:x");
+    said(&run(
+        &mut stolen.command("user passwd shop --interactive=false"),
+        "thief\n",
+    ));
+    let thief = anonymous.with("--user shop:thief");
+    thief.ok("get a");
+
+    eventually("the certificate is a second old", || {
+        Utc::now().timestamp() > issued
+    });
+    let revoked = run(&mut site.cli(&words("token revoke ann --descendants --yes")), "");
+    let message = String::from_utf8_lossy(&revoked.stderr);
+    assert!(
+        message.contains("helper, the etcd password of shop"),
+        "{revoked:?}"
+    );
+    thief.fails("get a", "authentication failed");
+    site.ok(&words("token create ann --role admin"), "");
+    stolen.fails("get a", "invalid auth token");
+    let replacement = certificate("ann", "new.pem");
+    replacement.ok("get a");
+
+    // Someone with a backup and its recovery key could have issued that certificate too.
+    site.ok(&words("cluster rotate-keys --yes"), "");
+    replacement.fails("get a", "user name is empty");
+    site.ok(&words("kv put a b"), "");
 }

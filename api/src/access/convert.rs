@@ -143,6 +143,7 @@ impl ConvertFrom<access::Event> for Event {
             },
             access::Event::TokenRevoked { name } => Event::TokenRevoked { name },
             access::Event::PasswordSet { name, .. } => Event::PasswordSet { name },
+            access::Event::PasswordRemoved { name } => Event::PasswordRemoved { name },
             access::Event::TokenGivenToTeam { name, team } => Event::TokenGivenToTeam { name, team },
             access::Event::TokenRolesSet { name, roles } => Event::TokenRolesSet { name, roles },
             access::Event::Invited { expires, .. } => Event::Invited {

@@ -98,6 +98,7 @@ impl AffectedObjects for Happening {
             Happening::TokenCreated { name, .. }
             | Happening::TokenRevoked { name }
             | Happening::PasswordSet { name, .. }
+            | Happening::PasswordRemoved { name }
             | Happening::TokenRolesSet { name, .. }
             | Happening::TokenGivenToTeam { name, .. }
             | Happening::SignedIn { name, .. } => {
@@ -160,6 +161,7 @@ impl HistoryObject for Token {
                 Happening::TokenCreated { name, .. }
                 | Happening::TokenRevoked { name }
                 | Happening::PasswordSet { name, .. }
+                | Happening::PasswordRemoved { name }
                 | Happening::TokenRolesSet { name, .. }
                 | Happening::TokenGivenToTeam { name, .. }
                 | Happening::SignedIn { name, .. },

@@ -159,10 +159,9 @@ fn dependents(
             .into_iter()
             .filter(|it| it != name && !descendants.contains(it)),
     ));
-    let mut issuers = BTreeSet::from([name]);
-    if cascades {
-        issuers.extend(descendants.iter().map(String::as_str));
-    }
+    let family = BTreeSet::from_iter(descendants.iter().map(String::as_str).chain([name]));
+    let passwords = access::passwords_set_by(view, &family)?;
+    let issuers = if cascades { family } else { BTreeSet::from([name]) };
     let invitations = invitations::open(view, now)?
         .into_iter()
         .map(|(_, invitation)| invitation)
@@ -175,6 +174,7 @@ fn dependents(
     Ok(Some(Dependents {
         descendants,
         invitations,
+        passwords,
     }))
 }
 

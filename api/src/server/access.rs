@@ -13,10 +13,10 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
-use onward_access::{Caller, Name, Need, Session, hash};
+use onward_access::{Caller, ClientCertificate, Name, Need, Session, hash};
 use onward_servers_registry::passwords;
 pub(crate) use onward_statemachine::access::{Kind, Verb};
-use onward_statemachine::access::{Refusal, token_of};
+use onward_statemachine::access::{Refusal, is_revoked_since, token_of};
 use onward_statemachine::deployments::agents::kubernetes;
 use onward_statemachine::objects::Oid;
 use onward_statemachine::teams::Owned;
@@ -162,7 +162,7 @@ enum Proof {
     /// The request comes from the server's own machine, over a socket that only its owner can open.
     Local,
     Secret(String),
-    Certificate(String),
+    Certificate(ClientCertificate),
     /// Another member asks, for a caller that it admitted.
     Member(String),
 }
@@ -205,7 +205,15 @@ impl Gate {
                 let peer = request.extensions().get::<Peer>().cloned();
                 Caller::Token(self.signed_in(&secret, peer.as_ref()).await?)
             }
-            Proof::Certificate(name) => Caller::Token(name),
+            Proof::Certificate(ClientCertificate { name, issued_s }) => {
+                let reader = &self.app.dependencies.reader;
+                if reader.read(|view| is_revoked_since(view, &name, issued_s)) {
+                    return Err(TOKEN_UNKNOWN.because(format!(
+                        "the client certificate belongs to a token `{name}` that was revoked; issue a new certificate"
+                    )));
+                }
+                Caller::Token(name)
+            }
             Proof::Member(pass) => {
                 let peer = request.extensions().get::<Peer>().cloned();
                 self.member(&pass, request.uri().path(), peer.as_ref()).await?;
@@ -348,7 +356,7 @@ fn proof(request: &Request, takes_basic: bool) -> Result<Proof, Problem> {
         return Ok(Proof::Secret(secret));
     }
     match peer.and_then(Peer::certificate) {
-        Some(Ok(name)) => Ok(Proof::Certificate(name.to_owned())),
+        Some(Ok(certificate)) => Ok(Proof::Certificate(certificate.clone())),
         Some(Err(_)) => Err(CERTIFICATE_FOREIGN.because(
             "the client certificate was not issued by the cluster CA; use a token or a certificate issued \
              by this cluster",

@@ -10,6 +10,7 @@ use axum::extract::{FromRequest, FromRequestParts, Request};
 use bytes::Bytes;
 use http::request::Parts;
 use http::{HeaderMap, HeaderName, header};
+use onward_access::ClientCertificate;
 use onward_access::{Caller, Session};
 use onward_api_client::decode::Decode;
 use onward_node::Freshness;
@@ -211,7 +212,7 @@ pub struct Peer {
     actor: Actor,
     address: Option<IpAddr>,
     is_local: bool,
-    certificate: Option<Result<String, ForeignCertificate>>,
+    certificate: Option<Result<ClientCertificate, ForeignCertificate>>,
     /// Shared by all requests of the connection.
     has_signed_in: Arc<AtomicBool>,
 }
@@ -243,16 +244,11 @@ impl Peer {
         }
     }
 
-    /// The peer with a certificate: the name in it, or `None` for a certificate of another authority.
+    /// The peer with a certificate; `None` for a certificate of another CA.
     #[must_use]
-    pub fn with_certificate(mut self, name: Option<String>) -> Self {
-        self.certificate = Some(name.ok_or(ForeignCertificate));
+    pub fn with_certificate(mut self, certificate: Option<ClientCertificate>) -> Self {
+        self.certificate = Some(certificate.ok_or(ForeignCertificate));
         self
-    }
-
-    /// The name in the peer's certificate, if the cluster's CA issued it.
-    pub fn certified_name(&self) -> Option<&str> {
-        self.certificate.as_ref()?.as_deref().ok()
     }
 
     /// Records that a request of this connection authenticated.
@@ -279,10 +275,10 @@ impl Peer {
         self.is_local
     }
 
-    /// The name in the peer's certificate, if it showed one.
-    pub fn certificate(&self) -> Option<Result<&str, ForeignCertificate>> {
+    /// The peer's certificate, if it showed one.
+    pub fn certificate(&self) -> Option<Result<&ClientCertificate, ForeignCertificate>> {
         let certificate = self.certificate.as_ref()?;
-        Some(certificate.as_deref().map_err(|foreign| *foreign))
+        Some(certificate.as_ref().map_err(|foreign| *foreign))
     }
 }
 

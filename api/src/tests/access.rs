@@ -210,12 +210,16 @@ async fn a_certificate_signs_in_as_the_token_of_its_name_and_the_owner_of_the_se
         serde_json::from_slice::<Value>(&body).expect("JSON")
     };
     let remote = || Peer::at([10, 0, 0, 9].into());
-    let root = ask(remote().with_certificate(Some("root".to_owned()))).await;
+    let certified = |name: &str| {
+        let name = name.to_owned();
+        remote().with_certificate(Some(onward_access::ClientCertificate { name, issued_s: 0 }))
+    };
+    let root = ask(certified("root")).await;
     assert_eq!(
         (&root["token"]["name"], &root["rules"]),
         (&"root".into(), &json!(["read,write *"]))
     );
-    let nobody = ask(remote().with_certificate(Some("nobody".to_owned()))).await;
+    let nobody = ask(certified("nobody")).await;
     assert_eq!(nobody["code"], "token_unknown");
     let owner = ask(Peer::local(0)).await;
     assert_eq!(

@@ -26,6 +26,9 @@ commands! {
         #[command(visible_alias = "rm", alias = "delete", after_help = examples!["secret remove db-password"])]
         Remove(Remove) => remove,
         /// Re-encrypt all secrets with a new sealing key and print the recovery key for future backups
+        ///
+        /// Use this command if the recovery key is lost. If it was stolen with a backup, the thief also has the cluster's
+        /// CA, so run `onward cluster rotate-keys` instead.
         #[command(after_help = examples!["secret rotate-key"])]
         RotateKey(()) => rotate_key,
     }
@@ -115,7 +118,8 @@ async fn rotate_key(session: &mut Session<'_>, (): ()) -> Result {
     let rotated = session.client.sealing_key_rotate().await?;
     if !session.output.structured() {
         session.output.message(
-            "re-encrypted all secrets with a new sealing key. Store this recovery key in a safe place \
+            "re-encrypted all secrets with a new sealing key. An earlier backup and its key still grant access to this \
+             cluster; if they were stolen, run `onward cluster rotate-keys`. Store this recovery key in a safe place \
              outside the cluster; it will not be shown again. You need it to restore future backups. Keep \
              the previous key for existing backups:",
         );

@@ -6,7 +6,7 @@ use chrono::{DateTime, TimeDelta, Utc};
 use clap::Args;
 use onward_api_client::client::{hash_digits, new_secret};
 use onward_api_client::wire::Time;
-use onward_api_client::wire::access::{CreateToken, Token};
+use onward_api_client::wire::access::{CreateToken, Dependents, Token};
 use serde_json::json;
 use std::time::Duration;
 
@@ -204,9 +204,8 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
     } else if !yes
         // The caller may lack the permission to read what it may revoke.
         && let Ok(found) = session.client.token_dependents(&name).await
-        && !found.value.descendants.is_empty()
+        && let Some(names) = descendant_names(&found.value)
     {
-        let names = found.value.descendants.join(", ");
         if descendants {
             question = format!("{question} and its descendants ({names})");
         } else {
@@ -227,10 +226,9 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         for invitation in &done.value.invitations {
             lines.push(format!("ended invitation {} ({})", invitation.id, invitee(invitation)));
         }
-        let names = done.value.descendants.join(", ");
-        if !names.is_empty() {
+        if let Some(names) = descendant_names(&done.value) {
             lines.push(if person {
-format!("also revoked: {names}")
+                format!("also revoked: {names}")
 } else if descendants {
                 format!("revoked its descendants: {names}")
             } else {
@@ -240,8 +238,28 @@ format!("also revoked: {names}")
                 )
             });
         }
+        if !done.value.passwords.is_empty() {
+            lines.push("set new etcd passwords with `etcdctl user passwd NAME`".to_owned());
+        }
         lines.join("\n")
-    })
+    })?;
+    // The caller may have revoked their own token, or may not be allowed to ask.
+    if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, done.revision).await {
+        session.output.message(&format!(
+            "warning: the revocation has not reached {servers}, where the token can still read old data with \
+             `--consistency local`; reconnect or stop that server"
+        ));
+    }
+    Ok(())
+}
+
+fn descendant_names(dependents: &Dependents) -> Option<String> {
+    let passwords = dependents
+        .passwords
+        .iter()
+        .map(|name| format!("the etcd password of {name}"));
+    let names = Vec::from_iter(dependents.descendants.iter().cloned().chain(passwords));
+    (!names.is_empty()).then(|| names.join(", "))
 }
 
 /// Shows the identity that the cluster sees for this client.

@@ -1,11 +1,11 @@
 //! `onward cluster add`, `replace`, `remove` and `transfer`: the members of the cluster, and its leader.
 
-use super::invite;
 use super::status::{MemberDetail, as_leader_sees, step};
+use super::{invite, keys};
 use crate::deployments::node::data::{DataOptions, stranded};
 use crate::shell::{Failure, Result, Session, count, duration};
 use clap::Args;
-use onward_api_client::client::{Error, Paging};
+use onward_api_client::client::Error;
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::cluster::{Member, Status};
 use onward_api_client::wire::members::{AdmittedMember, UnderWay};
@@ -96,7 +96,7 @@ pub(crate) async fn replace(session: &mut Session<'_>, arguments: Replace) -> Re
     data.prepare(session, node, &format!("replace node {node}"), true)
         .await?;
     if stolen {
-        renew_keys(session, node).await?;
+        keys::rotate_without(session, node).await?;
     }
     // Servers of earlier releases reject the parameter.
     let leaves_data = data.leave_data
@@ -126,43 +126,6 @@ async fn address_of(session: &mut Session<'_>, node: u64) -> Result<String> {
     Ok(member.ok_or_else(missing)?.peer_address)
 }
 
-/// Renews the cluster's keys so that those on a stolen disk are useless, and lists the secrets that it exposed.
-async fn renew_keys(session: &mut Session<'_>, stolen: u64) -> Result {
-    let renewed = session.client.cluster_renew_keys(Some(stolen)).await?.value;
-    let secrets = session
-        .client
-        .secret_list(Paging {
-            limit: Some(1000),
-            cursor: None,
-        })
-        .await?
-        .value
-        .items;
-    // Users cannot change the secrets that the servers generate for themselves.
-    let names = secrets.into_iter().map(|secret| secret.name);
-    let names: Vec<String> = names.filter(|name| !name.starts_with("onward.")).collect();
-    let read = match names.is_empty() {
-        true => String::new(),
-        false => format!(
-            "Anyone who has the stolen disk can read the following secrets. Change them in the systems \
-             that use them, then update them in Onward: {}\n",
-            names.join(", ")
-        ),
-    };
-    session.output.message(&format!(
-        "Rotated the cluster's keys. The keys on node {stolen}'s disk no longer grant access.\nStore this \
-         recovery key in a safe place outside the cluster. It decrypts the secrets in future backups:\n  \
-         {}\n{read}Existing clients keep working for 30 days and must sign in again before then:\n  onward \
-         login SERVER --ca-fingerprint {}\nClient certificates from `onward certificate` are no longer \
-         valid; issue new ones.\n",
-        renewed.recovery_key, renewed.authority
-    ));
-    for warning in &renewed.warnings {
-        session.output.message(&format!("warning: {warning}\n"));
-    }
-    Ok(())
-}
-
 /// If the new server needs the cluster's keys, adds an invitation for them to its join command.
 async fn with_invitation(
     session: &mut Session<'_>,
@@ -174,7 +137,11 @@ async fn with_invitation(
         return admitted;
     }
     match invite::secret(&session.client, INVITATION_VALID).await {
-        Ok(secret) => *command = format!("echo {secret} | sudo {command}"),
+        // With `--serve`, the server would run as root and outside the packaged unit.
+        Ok(secret) => {
+            let join = command.replace(" --serve", "");
+            *command = format!("echo {secret} | sudo {join}\n  sudo systemctl enable --now onward");
+        }
         // A token that may change members need not be allowed to hand out keys.
         Err(error) => session.output.message(&format!(
             "the new server needs an invitation secret, but your token could not create one ({error}); ask \

@@ -2,6 +2,8 @@
 
 mod backup;
 pub(crate) mod invite;
+mod keys;
+mod lagging;
 mod member;
 pub(crate) mod recovery;
 pub(crate) mod standby;
@@ -10,6 +12,7 @@ mod upgrade;
 mod wait;
 
 use crate::shell::{commands, examples};
+pub(crate) use lagging::lagging_servers;
 
 commands! {
     /// Commands on the cluster.
@@ -39,6 +42,12 @@ Exit codes:
         /// Replace a member with a new node in one step
         #[command(after_help = examples!["cluster replace 3 10.0.0.4:7401", "cluster replace 3", "cluster replace 3 --stolen"])]
         Replace(member::Replace) => member::replace,
+        /// Replace the cluster's CA and keys without downtime, after a backup or a disk was stolen
+        ///
+        /// All servers must be running. Client certificates and invitations stop working; tokens stay valid. If the thief
+        /// has a server that is still a member, use `onward cluster replace --stolen` instead.
+        #[command(after_help = examples!["cluster rotate-keys"])]
+        RotateKeys(keys::Rotate) => keys::rotate,
         /// Permanently remove a member, unless the cluster would lose quorum
         #[command(visible_alias = "rm", after_help = examples!["cluster remove 3", "cluster remove 3 --yes"])]
         Remove(member::Remove) => member::remove,

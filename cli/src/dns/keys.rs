@@ -351,6 +351,9 @@ pub(super) async fn follow(session: &mut Session<'_>, Follow { zone, servers, ke
 
 pub(super) async fn unfollow(session: &mut Session<'_>, Name { zone }: Name) -> Result {
     let done = session.client.zone_unfollow(&zone).await?;
+    session.output.message(&format!(
+        "changes that were not transferred yet stay on the former primary; compare its zone file with `onward dns zone diff {zone} FILE`"
+    ));
     session.output.done(&done, |done| {
         format!(
             "zone {zone} converted to a primary zone at revision {}",

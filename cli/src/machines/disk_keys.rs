@@ -108,19 +108,8 @@ pub(super) async fn unlock(session: &mut Session<'_>, super::Get { serial }: sup
 
 /// Names the servers that have not applied the change at `revision`, if there are any.
 async fn still_serving(session: &Session<'_>, revision: u64) -> Result<Option<String>> {
-    let lagging = match session.client.lagging_servers(revision).await {
-        // A server of an earlier release serves no disk keys.
-        Err(error) if error.problem().is_some_and(|problem| problem.status == 404) => return Ok(None),
-        lagging => lagging?.value.servers,
-    };
-    let names = lagging.iter().map(|server| {
-        let state = server.applied.map_or("not responding".to_owned(), |applied| {
-            format!("at revision {applied}")
-        });
-        format!("server {} ({}, {state})", server.node, server.url)
-    });
-    let names = Vec::from_iter(names).join(", ");
-    Ok((!lagging.is_empty()).then(|| {
+    let names = crate::cluster::lagging_servers(session, revision).await?;
+    Ok(names.map(|names| {
         format!("this change has not reached {names}, where the machine may still get its disk keys")
     }))
 }

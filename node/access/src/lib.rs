@@ -45,7 +45,7 @@ pub use site_certificates::{
 };
 pub use site_keys::{SharedAuthority, SiteKeys, Unsealed};
 pub use tang::{Binding, DiskKeys, TangKeys};
-pub use tls::{ApiTls, MEMBER, MemberTls};
+pub use tls::{ApiTls, ClientCertificate, MEMBER, MemberTls};
 pub use vault::{FirstKey, Vault, VaultError};
 
 use std::path::Path;

@@ -2,6 +2,7 @@
 
 use crate::certificate_files::{CertificateFiles, FilesOrOwn};
 use crate::certificates::{CertificateError, Purpose, Renewed, provider};
+use crate::chain::Validity;
 use crate::trust::Trust;
 use rustls::client::Resumption;
 use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
@@ -23,6 +24,15 @@ pub struct MemberTls {
     pub server: Arc<ServerConfig>,
     /// The name that the certificate of every member has.
     pub name: ServerName<'static>,
+}
+
+/// A valid client certificate of the cluster CA.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientCertificate {
+    /// The name of its token.
+    pub name: String,
+    /// When it was issued, in seconds since 1970; 0 if unknown.
+    pub issued_s: u64,
 }
 
 /// TLS between the API and its clients.
@@ -103,7 +113,7 @@ impl ApiTls {
 
 impl ApiTls {
     /// The name in the certificate that a client showed; `None` if it is not a valid one of this cluster.
-    pub fn name_of(&self, chain: &[CertificateDer<'_>]) -> Option<String> {
+    pub fn client_of(&self, chain: &[CertificateDer<'_>]) -> Option<ClientCertificate> {
         let (certificate, between) = chain.split_first()?;
         let verified = self
             .clients
@@ -112,13 +122,21 @@ impl ApiTls {
             tracing::debug!(%error, "rejected a client certificate");
             return None;
         }
+        let Validity { begins, ends } = Validity::of(certificate)?;
         let certificate = EndEntityCert::try_from(certificate).ok()?;
-        certificate.valid_dns_names().next().map(str::to_owned)
+        Some(ClientCertificate {
+            name: certificate.valid_dns_names().next()?.to_owned(),
+            // It is backdated by its lifetime, but not to before 1970.
+            issued_s: match begins.as_secs() {
+                0 => 0,
+                begins => begins.midpoint(ends.as_secs()),
+            },
+        })
     }
 }
 
 /// Admits clients with any certificate or none, so that the API can tell them what is wrong with it, which a handshake
-/// cannot. [`ApiTls::name_of`] verifies it.
+/// cannot. [`ApiTls::client_of`] verifies it.
 #[derive(Debug)]
 struct AnyClient {
     /// The authority at the start of the server. Browsers that have no certificate of it do not ask their users for one.
@@ -211,6 +229,7 @@ mod tests {
         let api = ring.api_tls(names, None).expect("is issued");
         for (keys, expected) in [(&ours, Some("ann")), (&theirs, None)] {
             for host in ["127.0.0.1", "localhost"] {
+                let before = UnixTime::now().as_secs();
                 let pair = keys
                     .client_certificate("ann", Duration::from_secs(3600))
                     .expect("is issued");
@@ -227,7 +246,10 @@ mod tests {
                     .await
                     .expect("anybody may connect");
                 let chain = connected.get_ref().1.peer_certificates().expect("shows one");
-                assert_eq!(api.name_of(chain).as_deref(), expected);
+                let client = api.client_of(chain);
+                assert_eq!(client.as_ref().map(|it| it.name.as_str()), expected);
+                let issued = before..=UnixTime::now().as_secs();
+                assert!(client.is_none_or(|it| issued.contains(&it.issued_s)));
             }
         }
     }

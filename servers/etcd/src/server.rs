@@ -38,8 +38,7 @@ pub struct Dependencies {
 /// The client of a connection.
 pub struct Peer<'a> {
     pub address: Option<IpAddr>,
-    /// The token that its valid client certificate names.
-    pub certificate: Option<&'a str>,
+    pub certificate: Option<&'a onward_access::ClientCertificate>,
     /// Called when a request has authenticated.
     pub on_sign_in: &'a (dyn Fn() + Sync),
 }

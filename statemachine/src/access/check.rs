@@ -1,5 +1,5 @@
 use super::invitations::ISSUERS;
-use super::lineage::{CHILDREN, LINEAGE};
+use super::lineage::{CHILDREN, LINEAGE, PASSWORD_SETTERS};
 use super::team_tokens::{PERSONS, TEAM_TOKENS};
 use super::types::*;
 use crate::core::{Fault, Order, Range, View, Violation};
@@ -66,6 +66,13 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         if !TOKENS.contains(view, &name)? {
             broken(format!(
                 "a team or a person is recorded for token `{name}`, which does not exist"
+            ));
+        }
+    }
+    for (name, _) in PASSWORD_SETTERS.list(view, &Range::all(), usize::MAX)? {
+        if !PASSWORDS.contains(view, &name)? {
+            broken(format!(
+                "a setter is recorded for the password of token `{name}`, which has none"
             ));
         }
     }

@@ -222,7 +222,9 @@ pub enum Refusal {
     },
     #[error("team `{name}` not found; create it with `onward team create {name}`")]
     TeamNotFound { name: String },
-    #[error("the session `{token}` has no role any more, because `sso.roles` or `sso.issuer` has changed")]
+    #[error(
+        "the session `{token}` has no role any more, because `sso.roles`, `sso.issuer` or its team has changed"
+    )]
     SessionSuspended { token: String },
     #[error(
         "token `{token}` expires in {}, so it cannot give access that lasts longer; choose an earlier expiration \
@@ -256,7 +258,7 @@ fn hint_for_members(missing: &str, teams: &[String]) -> String {
     match object.and_then(|object| object.parse::<teams::Object>().ok()) {
         Some(object) if !object.name.ends_with('*') => {
             format!(
-                "`{object}` does not belong to team `{teams}`; if you meant to create it, the name is taken: try again, or choose another name"
+                "`{object}` does not belong to team `{teams}`; if you meant to create it, the name is taken: try again, or choose another name; if a deleted team left it behind, an operator can release it with `onward team assign`"
             )
         }
         _ => format!("membership in team `{teams}` does not include it"),

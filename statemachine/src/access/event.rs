@@ -74,6 +74,17 @@ pub enum Event {
         name: String,
         team: String,
     },
+    /// The token that set this token's password was revoked.
+    PasswordRemoved {
+        name: String,
+    },
+}
+
+fn remove_password(txn: &mut Txn<'_>, name: &String) -> Result<(), Fault> {
+    if PASSWORDS.contains(txn, name)? {
+        PASSWORDS.delete(txn, name);
+    }
+    lineage::set_password_setter(txn, name, None)
 }
 
 fn put_token(
@@ -136,17 +147,22 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             // Below the level of this table, a deletion would change the hash that replicas compare.
             if IDENTITIES.get(txn, name)?.is_some() {
                 IDENTITIES.delete(txn, name);
+            } else if lineage::is_recorded(txn)? {
+                lineage::REVOCATIONS.put(txn, name, &ctx.now);
             }
-            if PASSWORDS.contains(txn, name)? {
-                PASSWORDS.delete(txn, name);
-            }
+            remove_password(txn, name)?;
             if PERSONS.contains(txn, name)? {
                 PERSONS.delete(txn, name);
             }
             team_tokens::release(txn, name, &token)?;
             lineage::forget(txn, name)?;
         }
-        Event::PasswordSet { name, password } => PASSWORDS.put(txn, name, password),
+        Event::PasswordSet { name, password } => {
+            PASSWORDS.put(txn, name, password);
+            let setter = lineage::creator(txn, ctx)?;
+            lineage::set_password_setter(txn, name, setter)?;
+        }
+        Event::PasswordRemoved { name } => remove_password(txn, name)?,
         Event::TokenRolesSet { name, roles } => {
             let mut token = TOKENS.expect(txn, name)?;
             team_tokens::release(txn, name, &token)?;

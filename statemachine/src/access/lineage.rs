@@ -1,4 +1,4 @@
-//! Which token created which.
+//! Which token created which, and what else must end with a token.
 //!
 //! Tokens form a forest. If a token is revoked on its own, its parent adopts its children, so that they remain descendants
 //! of the tokens above, and never become those of a later token with the same name.
@@ -11,6 +11,7 @@ use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Stop, Table
 use crate::keys;
 use crate::log::system;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
@@ -22,6 +23,33 @@ pub struct Lineage {
 
 pub(super) const LINEAGE: Table<String, Lineage> = Table::new(keys::TOKEN_LINEAGE, "token lineage");
 pub(super) const CHILDREN: Table<(String, String), ()> = Table::new(keys::TOKEN_CHILDREN, "token children");
+/// Whoever sets another token's password can sign in with it, so the password is inherited like a child.
+pub(super) const PASSWORD_SETTERS: Table<String, String> =
+    Table::new(keys::PASSWORD_SETTERS, "password setters");
+/// A client certificate has only the name of its token, which a later token may reuse.
+pub(super) const REVOCATIONS: Table<String, Millis> =
+    Table::new(keys::TOKEN_REVOCATIONS, "token revocations");
+
+/// Whether a token of this name was revoked after a certificate was issued. Certificates have whole seconds.
+pub fn is_revoked_since(view: &dyn View, name: &str, issued_s: u64) -> Result<bool, Fault> {
+    let revoked = REVOCATIONS.get(view, &name.to_owned())?;
+    Ok(revoked.is_some_and(|at| at.0 / 1000 > issued_s))
+}
+
+/// The other tokens whose passwords were set by one of these.
+pub fn passwords_set_by(view: &dyn View, setters: &BTreeSet<&str>) -> Result<Vec<String>, Fault> {
+    let mut rows = PASSWORD_SETTERS.list(view, &Range::all(), TOKENS_MAX)?;
+    rows.retain(|(owner, setter)| setters.contains(setter.as_str()) && !setters.contains(owner.as_str()));
+    Ok(rows.into_iter().map(|(owner, _)| owner).collect())
+}
+
+/// Revokes tokens in this order, and removes the passwords that they have set.
+pub(super) fn revoke_all(view: &dyn View, names: Vec<String>) -> Decision<Event, Refusal> {
+    let passwords = passwords_set_by(view, &names.iter().map(String::as_str).collect())?;
+    let removed = passwords.into_iter().map(|name| Event::PasswordRemoved { name });
+    let revoked = names.into_iter().map(|name| Event::TokenRevoked { name });
+    Ok(Accepted::events(removed.chain(revoked).collect()))
+}
 
 /// `None` for a token that was created without a token, or below [`LINEAGE_FEATURE_LEVEL`].
 pub fn lineage(view: &dyn View, name: &str) -> Result<Option<Lineage>, Fault> {
@@ -105,8 +133,7 @@ pub(super) fn revoke_with_descendants(
     // Children go first, so that none has to be adopted.
     names.reverse();
     names.push(name.to_owned());
-    let events = names.into_iter().map(|name| Event::TokenRevoked { name });
-    Ok(Accepted::events(events.collect()))
+    revoke_all(view, names)
 }
 
 fn put(txn: &mut Txn<'_>, name: &String, lineage: &Lineage) {
@@ -128,6 +155,20 @@ pub(super) fn record(txn: &mut Txn<'_>, ctx: &Context, name: &String) -> Result<
     Ok(())
 }
 
+/// Records who knows the password of a token, apart from its owner.
+pub(super) fn set_password_setter(
+    txn: &mut Txn<'_>,
+    name: &String,
+    setter: Option<&str>,
+) -> Result<(), Fault> {
+    match setter {
+        Some(setter) if setter != name => PASSWORD_SETTERS.put(txn, name, &setter.to_owned()),
+        _ if PASSWORD_SETTERS.contains(txn, name)? => PASSWORD_SETTERS.delete(txn, name),
+        _ => {}
+    }
+    Ok(())
+}
+
 /// Removes a revoked token from the forest. Below [`LINEAGE_FEATURE_LEVEL`] there are no rows, so it writes nothing.
 pub(super) fn forget(txn: &mut Txn<'_>, name: &String) -> Result<(), Fault> {
     let own = LINEAGE.get(txn, name)?;
@@ -137,6 +178,9 @@ pub(super) fn forget(txn: &mut Txn<'_>, name: &String) -> Result<(), Fault> {
     let parent = own.and_then(|own| own.parent);
     if let Some(parent) = &parent {
         CHILDREN.delete(txn, &(parent.clone(), name.clone()));
+    }
+    for owner in passwords_set_by(txn, &BTreeSet::from([name.as_str()]))? {
+        set_password_setter(txn, &owner, parent.as_deref())?;
     }
     for child in children(txn, name)? {
         CHILDREN.delete(txn, &(name.clone(), child.clone()));

@@ -8,7 +8,7 @@
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
 //! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `token lineage`,
-//! `token children`, `team tokens`, `token persons`,
+//! `token children`, `team tokens`, `token persons`, `password setters`, `token revocations`,
 //! `identities`, `invitations`, `invitation issuers` and `key renewal`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
@@ -39,14 +39,14 @@ pub(crate) use grants::Needs;
 pub use grants::{Grants, Objects};
 pub use invitations::{OpenInvitation, open_invitations};
 pub use issuers::{Issuer, KeyRenewal, last_key_renewal};
-pub use lineage::{Lineage, descendants, lineage};
+pub use lineage::{Lineage, descendants, is_revoked_since, lineage, passwords_set_by};
 pub(crate) use query::grants_of_actor;
 pub use query::{
     grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, role_exists, roles,
     roles_of, token, token_of, tokens, tokens_of_team,
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
-pub use sso::{identity, roles_of_identity, sessions_of};
+pub use sso::{identity, roles_of_identity, session_roles, sessions_of};
 pub use team_tokens::{TEAM_TOKEN_MS_MAX, TEAM_TOKENS_MAX, team_of_role, tokens_of_person};
 pub(crate) use types::TABLES;
 pub use types::*;

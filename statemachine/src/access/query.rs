@@ -110,9 +110,25 @@ pub fn roles_of(view: &dyn View, name: &str, token: &Token) -> Result<Vec<String
     if token.roles.is_empty()
         && let Some(identity) = identity(view, name)?
     {
-        return roles_of_identity(view, &identity);
+        let mut roles = Vec::new();
+        for role in roles_of_identity(view, &identity)? {
+            if !is_of_later_team(view, &role, token)? {
+                roles.push(role);
+            }
+        }
+        return Ok(roles);
     }
     Ok(token.roles.clone())
+}
+
+/// A session does not join a team that was created after it, because its groups may be those of an earlier team of that name.
+fn is_of_later_team(view: &dyn View, role: &str, session: &Token) -> Result<bool, Fault> {
+    match team_of_role(role) {
+        Some((team, _)) if team_tokens::is_enabled(view)? => {
+            Ok(teams::get(view, team)?.is_some_and(|team| team.created > session.created))
+        }
+        _ => Ok(false),
+    }
 }
 
 /// What the roles of a token give it.

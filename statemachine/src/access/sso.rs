@@ -5,7 +5,7 @@
 
 use super::Event;
 use super::command::{Refusal, check_count};
-use super::query::{role_exists, token, token_of};
+use super::query::{role_exists, roles_of, token, token_of};
 use super::types::*;
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Stop, View, check_length};
 use crate::settings;
@@ -41,6 +41,16 @@ pub fn roles_of_identity(view: &dyn View, identity: &Identity) -> Result<Vec<Str
 /// The person behind a token, if the token is a session.
 pub fn identity(view: &dyn View, token: &str) -> Result<Option<Identity>, Fault> {
     IDENTITIES.get(view, &token.to_owned())
+}
+
+/// Every session with its present roles.
+pub fn session_roles(view: &dyn View) -> Result<Vec<(String, Vec<String>)>, Fault> {
+    let mut sessions = Vec::new();
+    for (name, _) in IDENTITIES.list(view, &Range::all(), TOKENS_MAX)? {
+        let roles = roles_of(view, &name, &TOKENS.expect(view, &name)?)?;
+        sessions.push((name, roles));
+    }
+    Ok(sessions)
 }
 
 /// The sessions of the same person, by token name.

@@ -5,7 +5,7 @@ use super::query::{grants_of_actor, token};
 use super::sso::identity;
 use super::types::*;
 use super::{Event, Grants, Kind, Objects, Verb, lineage};
-use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Stop, Table, Txn, View};
+use crate::core::{Context, Decision, Fault, Millis, Range, Stop, Table, Txn, View};
 use crate::deployments::apps::{self, Name};
 use crate::keys;
 use crate::log::system;
@@ -162,10 +162,7 @@ pub(super) fn revoke_person(view: &dyn View, name: &str) -> Decision<Event, Refu
         let name = name.to_owned();
         return Err(Stop::Refuse(Refusal::TokenNotFound { name }));
     }
-    let names = tokens_of_person(view, name)?.into_iter();
-    Ok(Accepted::events(
-        names.map(|name| Event::TokenRevoked { name }).collect(),
-    ))
+    super::lineage::revoke_all(view, tokens_of_person(view, name)?.into_iter().collect())
 }
 
 impl Grants {

@@ -126,4 +126,6 @@ pub(crate) const TABLES: Tables = &[
     &super::team_tokens::PERSONS,
     &super::issuers::KEY_RENEWAL,
     &super::invitations::ISSUERS,
+    &super::lineage::PASSWORD_SETTERS,
+    &super::lineage::REVOCATIONS,
 ];

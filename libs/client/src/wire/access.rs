@@ -106,6 +106,9 @@ pub struct Dependents {
     /// The open invitations that it created. If its descendants are revoked too, also theirs.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invitations: Vec<Invitation>,
+    /// The other tokens whose etcd password it or a descendant has set. These passwords are removed with the descendants.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub passwords: Vec<String>,
 }
 
 /// What an invitation admits.
@@ -249,6 +252,10 @@ pub enum Event {
     },
     /// The password with which etcd clients sign in as this token was set.
     PasswordSet {
+        name: String,
+    },
+    /// A token's password was removed, because the token that had set it was revoked.
+    PasswordRemoved {
         name: String,
     },
     /// A token's roles were changed.

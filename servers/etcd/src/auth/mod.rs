@@ -13,7 +13,7 @@ use crate::protocol::auth::*;
 use crate::protocol::kv::{Empty, HeaderOnly};
 use crate::server::Server;
 use http::HeaderMap;
-use onward_access::{hash, is_password};
+use onward_access::{ClientCertificate, hash, is_password};
 use onward_node::Freshness;
 use onward_statemachine::access;
 use onward_statemachine::{Fault, Millis, View};
@@ -42,15 +42,20 @@ fn user_of_session(server: &Server, session: &str) -> Option<String> {
 }
 
 /// The name of the token that a request authenticates as: by a session, a token's secret or a client certificate.
-pub(crate) fn identify(server: &Server, headers: &HeaderMap, certificate: Option<&str>) -> Result<String> {
+pub(crate) fn identify(
+    server: &Server,
+    headers: &HeaderMap,
+    certificate: Option<&ClientCertificate>,
+) -> Result<String> {
     let Some(value) = headers.get("token").or(headers.get(http::header::AUTHORIZATION)) else {
-        let user = certificate.ok_or(USER_EMPTY)?;
+        let ClientCertificate { name: user, issued_s } = certificate.ok_or(USER_EMPTY)?;
         // A certificate outlives a token that is revoked or expires.
         let now = server.context.proposer.now();
-        server
-            .context
-            .reader
-            .read(|view| access::grants_of(view, user, now))?;
+        let reader = &server.context.reader;
+        if reader.read(|view| access::is_revoked_since(view, user, *issued_s)) {
+            return Err(access::Refusal::TokenUnknown { token: user.clone() }.into());
+        }
+        reader.read(|view| access::grants_of(view, user, now))?;
         return Ok(user.to_owned());
     };
     let text = value.to_str().unwrap_or_default();
