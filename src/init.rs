@@ -178,6 +178,15 @@ impl ServerPaths {
     }
 }
 
+/// The packaged unit reads only the default configuration file.
+pub fn how_to_start(config: &str) -> String {
+    let mut text = format!("Start the server:\n  onward serve --config {config}");
+    if config == CONFIG_FILE {
+        text += "\nor, if you installed the package:\n  systemctl enable --now onward";
+    }
+    text
+}
+
 fn text(made: &InitOutput, serves: bool) -> String {
     let InitOutput {
         cluster,
@@ -196,7 +205,7 @@ fn text(made: &InitOutput, serves: bool) -> String {
     let (config, data_dir) = (config.display(), data_dir.display());
     let start = match serves {
         true => "Starting the server.".to_owned(),
-        false => format!("Start the server:\n  onward serve --config {config}"),
+        false => how_to_start(&config.to_string()),
     };
     format!(
         "Initialized cluster `{cluster}`. Its configuration is in {config} and its keys are in {data_dir}/keys.\n\n\

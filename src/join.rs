@@ -142,6 +142,10 @@ pub async fn run(global: &Global, mut arguments: Arguments) -> anyhow::Result<()
     let output = json!({ "data_dir": data_dir, "cluster_id": cluster, "confirmed": invited.is_some() });
     onward_cli::show(global, &output, |_| {
         let mut text = format!("This server has already joined cluster {cluster}. Nothing was changed.\n");
+        text += &format!(
+            "If you are replacing it, stop it and move {} elsewhere first.\n",
+            data_dir.display()
+        );
         if invited.is_none() {
             text += &format!(
                 "Onward could not confirm that the server at {} belongs to the same cluster.\n",
@@ -353,7 +357,7 @@ fn text(made: &JoinOutput, serves: bool) -> String {
     let config = made.config.display();
     let start = match serves {
         true => "Starting the server.".to_owned(),
-        false => format!("Start the server:\n  onward serve --config {config}"),
+        false => crate::init::how_to_start(&config.to_string()),
     };
     let changed: String = made
         .changed
