@@ -160,6 +160,13 @@ fn assert_refused(output: &Output, expected: &str) {
 #[test]
 fn a_session_follows_the_provider_and_the_settings() {
     let mut site = Site::start(2);
+    // A session joins only the teams that are older than it.
+    let roles = r#"sso.roles={"group:devs" = ["team:lab"]}"#;
+    assert_refused(
+        &run(&mut site.cluster.cli(&["settings", "set", roles]), ""),
+        "does not exist",
+    );
+    site.cluster.ok(&["team", "create", "lab", "--apps", "3"], "");
     let browser = Browser::start();
     browser.open(site.url(1));
     browser.shows(BUTTON);
@@ -180,12 +187,6 @@ fn a_session_follows_the_provider_and_the_settings() {
         &site.with_token(&session, &["token", "list"]),
         "permission denied",
     );
-    let roles = r#"sso.roles={"group:devs" = ["team:lab"]}"#;
-    assert_refused(
-        &run(&mut site.cluster.cli(&["settings", "set", roles]), ""),
-        "does not exist",
-    );
-    site.cluster.ok(&["team", "create", "lab", "--apps", "3"], "");
     site.cluster.ok(&["settings", "set", roles], "");
     said(&site.with_token(&session, &["app", "set", "notes", "--image", "nginx"]));
     browser.open(&format!("{}/ui/?member", site.url(0)));
