@@ -50,17 +50,17 @@ alarms! {
     }
 
     /// Replicas or tasks fit on no node.
-    Pending { app: Name, reason: String } ("health", "apps", Warning, "scheduling.md#pending-replicas") {
+    Pending { app: Name, reason: String } ("health", "apps", Warning, "scaling.md#pending-replicas") {
         lacks_node(app, format!("app `{app}`: {reason}"))
     }
 
     /// No node can replace the replicas on a lost node.
-    NoReplacement { app: Name, node: NodeId } ("no_replacement", "apps", Warning, "scheduling.md#pending-replicas") {
+    NoReplacement { app: Name, node: NodeId } ("no_replacement", "apps", Warning, "scaling.md#pending-replicas") {
         lacks_node(app, format!("no node can replace the replicas of app `{app}` on node {node}"))
     }
 
     /// A deploy waits for a builder.
-    NoBuilder { app: Name } ("no_builder", "apps", Warning, "scheduling.md#pending-replicas") {
+    NoBuilder { app: Name } ("no_builder", "apps", Warning, "scaling.md#pending-replicas") {
         lacks_node(app, format!("app `{app}` is waiting for a builder, because all of them are unreachable or drained"))
             .command(", or add one with ", "node set NODE --builder true")
     }
@@ -247,7 +247,7 @@ alarms! {
     }
 
     /// An app's data must leave its node, and no other node can run the app.
-    DataCannotMove { app: Name, node: NodeId } ("data_cannot_move", "apps", Warning, "scheduling.md#pending-replicas") {
+    DataCannotMove { app: Name, node: NodeId } ("data_cannot_move", "apps", Warning, "scaling.md#pending-replicas") {
         lacks_node(app, format!("the data of app `{app}` cannot leave node {node}, because no other node can run the app"))
     }
 

@@ -114,7 +114,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// Unused user and group IDs for the [users of teams](../guides/teams.md#isolation-outside-containers), as
     /// `FIRST-LAST`. Each team that was ever created needs one ID.
     "apps.team_uids": Text = "70000-99999";
-    /// Memory that replicas can [reserve](../guides/scheduling.md#reservations) on this node, in MiB.
+    /// Memory that replicas can [reserve](../guides/scaling.md#reservations) on this node, in MiB.
     "apps.reservable_memory_mib": Number, or "all of the machine's memory";
     /// CPU that replicas can reserve on this node, in thousandths of a core.
     "apps.reservable_cpu_milli": Number, or "all cores";

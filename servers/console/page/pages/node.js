@@ -21,7 +21,7 @@ const labelLines = ({ labels = {} }) => Object.entries(labels).map((pair) => pai
 
 export const node = page({
   section: "nodes",
-  manual: "guides/scheduling.md",
+  manual: "guides/scaling.md",
   title: ({ name }) => `Node ${name}`,
   topic: () => ({ area: "apps" }),
   everyMs: 5000,
