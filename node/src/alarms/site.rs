@@ -281,7 +281,7 @@ alarms! {
     }
 
     /// None of the DNS forwarders for a domain responds.
-    ForwardersDown { suffix: String } ("forwarders", "zones", Warning, "dns-resolver.md") {
+    ForwardersDown { suffix: String } ("forwarders", "zones", Warning, "dns.md#resolver") {
         about_site(format!("none of the DNS forwarders for `{suffix}` is responding"))
             .command("; see ", "settings explain dns.forward")
             .key(suffix)

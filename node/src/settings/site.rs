@@ -14,7 +14,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "dns.transfers": List = "[]", or "none";
     /// Secondary name servers to notify when a zone changes, such as `10.0.0.53`.
     "dns.notify": List = "[]", or "none";
-    /// Client addresses and networks allowed to use Onward as a [DNS resolver](../guides/dns-resolver.md) for external
+    /// Client addresses and networks allowed to use Onward as a [DNS resolver](../guides/dns.md#resolver) for external
     /// names. Use together with `dns.forward` or `dns.recursion`.
     "dns.resolve": List = "[]", or "none";
     /// DNS forwarders for external names, by domain suffix. Example: `{"." = ["10.0.0.53"]}`.
