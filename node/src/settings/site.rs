@@ -164,7 +164,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "apps.lost_agents_max_percent": Number = "33";
     /// Whether servers run apps. If false, apps move to [agents](../guides/agents.md), as soon as the site has any.
     "apps.run_on_servers": Boolean = "true";
-    /// Number of [builds](../guides/app-sources.md) (images or directories) that each server retains per app for fast
+    /// Number of [builds](../guides/builds.md) (images or directories) that each server retains per app for fast
     /// rollbacks.
     "apps.builds_kept": Number = "5";
     /// [Memory limit](../guides/scaling.md) for each app replica, in MiB.
@@ -203,7 +203,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// rollback.
     "apps.post_deploy_hook": Text;
     /// Name of the [secret](../guides/secrets.md) that contains HTTPS credentials for
-    /// [private Git repositories](../guides/app-sources.md).
+    /// [private Git repositories](../guides/git-push.md).
     "git.credentials_secret": Text;
     /// Names of the secrets that contain SSH private keys for Git repositories, by host. Example:
     /// `{"git.example" = "deploy-key"}`.
