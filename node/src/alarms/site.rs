@@ -190,7 +190,7 @@ alarms! {
     }
 
     /// The scheduled NetBox synchronization failed.
-    NetboxFailed { error: String } ("netbox", "machines", Warning, "inventory-integrations.md") {
+    NetboxFailed { error: String } ("netbox", "machines", Warning, "machines.md#synchronize-from-netbox") {
         about_site(format!("the scheduled NetBox synchronization failed: {error}")).command("; see ", "machine sync --dry-run")
     }
 

@@ -90,7 +90,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// How long to retry a failed power operation, in seconds. A BMC can take several minutes to restart.
     "bmc.retry_s": Number = "900";
 
-    /// URL of the [NetBox](../guides/inventory-integrations.md#synchronize-from-netbox) instance that machines are
+    /// URL of the [NetBox](../guides/machines.md#synchronize-from-netbox) instance that machines are
     /// synchronized from, such as `https://netbox.example`.
     "netbox.url": Text;
     /// Name of the secret that contains a read-only NetBox API token.
