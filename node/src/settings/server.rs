@@ -36,7 +36,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// `http.listen`, `http.advertise`, the hostname and loopback. In an open cluster, the API accepts only
     /// [known hostnames](api-conventions.md), which include these names.
     "http.names": List = "[]", or "none";
-    /// PEM file with a [certificate from an external CA](../guides/access-control.md) and its chain, in any order. The
+    /// PEM file with a [certificate from an external CA](../guides/https.md) and its chain, in any order. The
     /// server's user must be able to read it. Clients that request one of its names get this certificate; other clients
     /// get the one issued by the cluster CA. `onward join` and `onward login --ca-fingerprint` need the cluster-issued
     /// certificate, so use an IP address with them. The certificate and key are reloaded when they change. If they do
