@@ -1,9 +1,9 @@
 //! Agents and servers that crash or stop responding.
 
-use super::{get, is_running, nodes_of};
+use super::{get, nodes_of};
 use crate::running::{RUN, Source, ask_through, declare, json, told};
 use crate::support::agents::run;
-use crate::support::{Cluster, eventually, signal};
+use crate::support::{Cluster, eventually, has_ended, signal};
 use nix::sys::signal::Signal::{SIGCONT, SIGKILL, SIGSTOP};
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -79,7 +79,7 @@ fn an_agent_without_servers_serves_restarts_and_stops_single_instances() {
     let (web, only) = (pid("web").expect("it serves"), pid("only").expect("it serves"));
 
     signal(cluster.nodes[0].pid, SIGSTOP);
-    eventually("the single instance is stopped", || !is_running(&only));
+    eventually("the single instance is stopped", || has_ended(&only));
     assert_eq!(pid("web").as_ref(), Some(&web));
     signal(web.parse().expect("a number"), SIGKILL);
     eventually("the crashed app is restarted", || {
@@ -89,7 +89,7 @@ fn an_agent_without_servers_serves_restarts_and_stops_single_instances() {
 
     // Its saved routes are enough for an agent that starts meanwhile.
     signal(edge.pid, SIGKILL);
-    eventually("the agent is gone", || !is_running(&edge.pid.to_string()));
+    eventually("the agent is gone", || has_ended(edge.pid));
     let _edge = run(&edge.dir);
     eventually("the ingress serves again", || pid("web") == restarted);
 

@@ -1,9 +1,9 @@
 //! Joining, roles and removal.
 
-use super::{is_running, nodes_of};
+use super::nodes_of;
 use crate::running::{RUN, Source, answers, ask, declare, json, told};
 use crate::support::agents::{join, run};
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, eventually, has_ended};
 
 fn refusal(output: &std::process::Output) -> String {
     assert!(!output.status.success(), "{output:?}");
@@ -61,7 +61,7 @@ fn a_token_admits_one_agent_until_it_is_removed() {
     told(&cluster, "node remove first --yes");
     assert_eq!(json(&cluster, "app get pinned")["trouble"], "node_lost");
     assert_eq!(agent.process.ended().code(), Some(65));
-    assert!(!is_running(&pid));
+    assert!(has_ended(&pid));
     assert!(cluster.listed(id).is_null());
     assert_eq!(run(&first).process.ended().code(), Some(65));
     eventually("the app runs on the server again", || {

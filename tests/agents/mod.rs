@@ -27,7 +27,3 @@ fn get(cluster: &Cluster, agent: &Agent, place: &str) -> Option<String> {
     let response = request.header("Host", format!("{app}.test")).send().ok()?;
     response.error_for_status().ok()?.text().ok()
 }
-
-fn is_running(pid: &str) -> bool {
-    std::fs::read_to_string(format!("/proc/{pid}/stat")).is_ok_and(|stat| !stat.contains(") Z "))
-}

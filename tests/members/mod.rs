@@ -5,7 +5,7 @@ mod transfer;
 
 use crate::support::command::status_text;
 use crate::support::load::{Load, check_acknowledged};
-use crate::support::{Cluster, Node, ONWARD, Process, TIMEOUT, eventually, signal};
+use crate::support::{Cluster, Node, ONWARD, Process, TIMEOUT, eventually, has_ended, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::net::TcpListener;
@@ -62,12 +62,6 @@ fn refused(cluster: &Cluster, arguments: &[&str]) -> String {
     let why = String::from_utf8(output.stderr).expect("UTF-8");
     assert_eq!(output.status.code(), Some(1), "{arguments:?}: {why}");
     why
-}
-
-/// Whether a process has ended; a zombie that `onward dev` has not reaped counts as ended.
-fn has_ended(pid: u32) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.is_empty() || stat.rsplit(") ").next().is_some_and(|rest| rest.starts_with('Z'))
 }
 
 fn log_of(node: &Node) -> String {

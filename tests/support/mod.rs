@@ -266,22 +266,9 @@ impl Cluster {
         self.serve(self.node(id), &[], environment)
     }
 
-    /// Waits until the last thread of an exiting node has ended, which releases its files and ports: the process stays
-    /// a zombie until `onward dev` ends.
+    /// Waits until an exiting node has released its files and ports.
     pub fn wait_for_end(&self, id: u64) {
-        let status = format!("/proc/{}/status", self.node(id).pid);
-        eventually("the node has ended", || {
-            std::fs::read_to_string(&status).map_or(true, |status| {
-                let is = |field: &str, value: &str| {
-                    let mut lines = status.lines();
-                    lines.any(|line| {
-                        line.strip_prefix(field)
-                            .is_some_and(|rest| rest.trim().starts_with(value))
-                    })
-                };
-                is("State:", "Z") && is("Threads:", "1")
-            })
-        });
+        eventually("the node has ended", || has_ended(self.node(id).pid));
     }
 
     /// Wipes the directory of a killed node, and starts a fresh one with its addresses in its place.
@@ -509,4 +496,12 @@ pub fn eventually_within(limit: Duration, what: &str, mut condition: impl FnMut(
             (started.elapsed() * 4).clamp(Duration::from_millis(50), Duration::from_millis(400)),
         );
     }
+}
+
+/// Whether a process has ended, even if nobody has reaped it. Its main thread can be a zombie while other threads still hold its
+/// files and ports.
+pub fn has_ended(pid: impl std::fmt::Display) -> bool {
+    std::fs::read_to_string(format!("/proc/{pid}/status")).map_or(true, |status| {
+        status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
+    })
 }

@@ -26,12 +26,13 @@ pub(crate) fn all() -> impl Iterator<Item = Process> {
     procfs::process::all_processes().into_iter().flatten().flatten()
 }
 
-/// `None` for a zombie, which has exited but is still listed.
+/// `None` for a zombie, which has exited but is still listed. The state is the main thread's, and other threads may outlive it
+/// and hold the process's files and ports.
 fn living_stat(process: &Process) -> Option<Stat> {
     process
         .stat()
         .ok()
-        .filter(|stat| !matches!(stat.state, 'Z' | 'X' | 'x'))
+        .filter(|stat| !matches!(stat.state, 'Z' | 'X' | 'x') || stat.num_threads > 1)
 }
 
 /// The identity of a living process.
