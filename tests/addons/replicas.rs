@@ -1,35 +1,24 @@
 //! Replicated PostgreSQL, with the Patroni of `scripts/install-patroni`.
 
+mod writer;
+
+pub use writer::Writer;
+
 use super::backups::build_image;
 use super::postgres::{service_app, sql};
 use crate::pushes::{Clone, is_gone};
 use crate::running::{json, told};
 use crate::support::command::{run, said};
 use crate::support::engine::Engine;
-use crate::support::{Cluster, ONWARD, Process, eventually, eventually_within, signal};
+use crate::support::{Cluster, ONWARD, eventually, eventually_within, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 /// A failover takes half a minute, and a clone on a busy machine longer.
 pub const PATIENCE: Duration = Duration::from_secs(300);
-/// Inserts rows through the URL in its environment, and prints each acknowledged ID with the time.
-const WRITER: &str = r#"
-import os, psycopg2, time
-while True:
-    try:
-        connection = psycopg2.connect(os.environ["DATABASE_URL"], connect_timeout=6)
-        connection.autocommit = True
-        cursor = connection.cursor()
-        while True:
-            cursor.execute("INSERT INTO orders DEFAULT VALUES RETURNING id")
-            os.write(1, f"{cursor.fetchone()[0]} {time.monotonic()}\n".encode())
-            time.sleep(0.02)
-    except psycopg2.Error:
-        time.sleep(0.1)
-"#;
 /// The start of the metric families that only a replicated database has. The metrics reference lists them from here.
 pub const METRICS: [&str; 2] = [
     "onward_addon_members_working Members of this app's replicated database that are the primary or receive its log.
@@ -135,61 +124,6 @@ fn machine(cluster: &Cluster, member: &Member) -> Vec<u32> {
 
 fn send(pids: &[u32], what: Signal) {
     pids.iter().for_each(|pid| signal(*pid, what));
-}
-
-pub struct Writer {
-    url: String,
-    process: Process,
-    output: tempfile::NamedTempFile,
-}
-
-impl Writer {
-    /// Writes as an app on the node of a member would.
-    pub fn start(cluster: &Cluster, beside: &Member) -> Writer {
-        let url = url(cluster, beside, "DATABASE_URL");
-        let output = tempfile::NamedTempFile::new().expect("a file");
-        let child = Command::new("/usr/bin/python3")
-            .args(["-c", WRITER])
-            .env("DATABASE_URL", &url)
-            .stdin(Stdio::null())
-            .stdout(output.reopen().expect("writable"))
-            .spawn();
-        let process = Process::of(child.expect("it starts"));
-        let writer = Writer { url, process, output };
-        writer.wait_for_rows(20);
-        writer
-    }
-
-    fn rows(&self) -> Vec<(String, f64)> {
-        let text = std::fs::read_to_string(self.output.path()).expect("readable");
-        let row = |line: &str| {
-            let (id, time) = line.split_once(' ')?;
-            Some((id.to_owned(), time.parse().ok()?))
-        };
-        text.lines().filter_map(row).collect()
-    }
-
-    fn wait_for_rows(&self, count: usize) {
-        let wanted = self.rows().len() + count;
-        eventually_within(PATIENCE, "writes succeed", || self.rows().len() >= wanted);
-    }
-
-    /// Checks that writes succeed and that none was lost, and prints the longest pause.
-    #[expect(clippy::print_stdout, reason = "the test prints its measurements")]
-    pub fn finish(self, fault: &str) {
-        self.wait_for_rows(100);
-        let rows = self.rows();
-        self.process.kill();
-        let present = psql(&self.url, "SELECT id FROM orders");
-        let present = BTreeSet::from_iter(present.lines());
-        let lost = Vec::from_iter(rows.iter().filter(|(id, _)| !present.contains(id.as_str())));
-        assert!(lost.is_empty(), "{fault}: lost {lost:?}");
-        let gap = rows
-            .windows(2)
-            .map(|pair| pair[1].1 - pair[0].1)
-            .fold(0.0, f64::max);
-        println!("{fault}: {} rows, none lost, longest gap {gap:.1} s", rows.len());
-    }
 }
 
 pub fn create(cluster: &Cluster, flags: &str) -> Vec<Member> {
@@ -477,7 +411,12 @@ fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     let rows = count(&cluster);
     told(&cluster, "addon restore shop postgres --yes");
     assert_eq!(count(&cluster), "0");
+    let has_one_copy = || crate::running::alarms(&cluster).contains("only one copy");
+    eventually("an alarm is raised, or the standbys work", || {
+        has_one_copy() || !with_role(&cluster, "synchronous").is_empty()
+    });
     whole(&cluster);
+    eventually("the alarm has ended", || !has_one_copy());
     told(&cluster, "addon restore shop postgres --undo --yes");
     assert_eq!(count(&cluster), rows);
 

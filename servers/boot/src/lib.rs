@@ -17,6 +17,7 @@ mod refusal;
 mod render;
 mod report;
 mod request;
+mod secrets;
 mod service;
 mod tang;
 mod tasks;
