@@ -14,4 +14,27 @@ impl Locks {
         locks.retain(|_, lock| Arc::strong_count(lock) > 1);
         Arc::clone(locks.entry(name.to_owned()).or_default())
     }
+
+    /// Acquires the lock with this name, unless somebody has a reference to it, acquired or not.
+    pub fn acquire_unused(&self, name: &str) -> Option<tokio::sync::OwnedMutexGuard<()>> {
+        let guard = self.get(name).try_lock_owned().ok()?;
+        // One reference is in the map, and one in the guard.
+        (Arc::strong_count(tokio::sync::OwnedMutexGuard::mutex(&guard)) == 2).then_some(guard)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lock_is_in_use_while_somebody_refers_to_it() {
+        let locks = Locks::default();
+        let reference = locks.get("shop");
+        assert!(locks.acquire_unused("shop").is_none());
+        assert!(locks.acquire_unused("wiki").is_some());
+        drop(reference);
+        let _guard = locks.acquire_unused("shop").expect("unused");
+        assert!(locks.get("shop").try_lock().is_err());
+    }
 }

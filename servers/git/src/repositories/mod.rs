@@ -166,12 +166,12 @@ impl HostedRepositories for Repositories {
                 Ok(apps.map(|(app, _)| app).chain(hosted).map(|app| app.0).collect())
             });
             for path in self.entries() {
-                if !path
-                    .file_stem()
-                    .is_some_and(|app| needed.contains(&*app.to_string_lossy()))
+                let app = path.file_stem().unwrap_or_default().to_string_lossy();
+                if !needed.contains(&*app)
+                    && let Some(_guard) = self.locks.acquire_unused(&app)
                 {
                     // The next call retries a failed removal.
-                    let _ = tokio::fs::remove_dir_all(path).await;
+                    let _ = tokio::fs::remove_dir_all(&path).await;
                 }
             }
         })

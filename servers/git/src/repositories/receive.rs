@@ -31,6 +31,8 @@ struct Quarantine<'a> {
 impl Repositories {
     /// Checks the pack of a push, and stores it on a majority of the members.
     pub(crate) async fn receive(&self, app: &Name, push: IncomingPush) -> Result<Received, GitError> {
+        // The app of a first push does not exist yet, so only this reference keeps its files from being pruned.
+        let _in_use = self.locks.get(&app.0);
         // Read before the mirror is updated, so that the mirror has at least these packs.
         let earlier = self.reader.read(|view| pushes::repository(view, app)).packs;
         let mirror = self.update_mirror(app).await?;
