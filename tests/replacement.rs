@@ -223,3 +223,34 @@ fn the_only_server_is_replaced_after_the_new_one_has_its_files() {
         "the only copy"
     );
 }
+
+#[test]
+fn one_of_several_servers_is_replaced_after_the_new_one_has_the_files() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let [old, other, new] = [1, 2, 3].map(|number| Machine::new(dir.path(), number));
+    let mut first = old.serve(&["init", "--cluster", "north"], "");
+    eventually("the first server is ready", || {
+        old.cli(&["cluster", "status"]).status.success()
+    });
+    fs::write(old.path("notes"), "the only copy").expect("writable");
+    said(&old.cli(&["file", "put", "notes", &old.path("notes")]));
+    let (files, aside) = (old.dir.join("data/files"), old.dir.join("aside"));
+    fs::rename(&files, &aside).expect("ours");
+    let _second = paste(&other, &said(&old.cli(&["cluster", "invite"])));
+    until_members_are(&old, &[1, 2]);
+
+    let _third = paste(&new, &said(&old.cli(&["cluster", "invite", "--replaces", "1"])));
+    eventually("the new server waits for the file", || {
+        new.log().contains("copies of the stored files")
+    });
+    assert_eq!(status(&old)["members"][2]["voter"], false);
+    fs::rename(&aside, &files).expect("ours");
+
+    assert!(first.ended().success(), "{}", old.log());
+    until_members_are(&new, &[2, 3]);
+    said(&new.cli(&["file", "get", "notes", &new.path("copy")]));
+    assert_eq!(
+        fs::read_to_string(new.path("copy")).expect("a file"),
+        "the only copy"
+    );
+}

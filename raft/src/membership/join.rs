@@ -356,7 +356,7 @@ async fn await_observing(core: &NodeCore) {
 async fn ask_for_vote(core: Arc<NodeCore>, joining: Joining) {
     let mut saying = Saying::default();
     for turn in 0.. {
-        let replaces = match core.next_replaced(&joining) {
+        let replaces = match core.next_replaced(&joining).await {
             Ok(replaces) => replaces,
             Err(awaited) => {
                 saying.once_in_a_while(

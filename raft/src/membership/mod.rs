@@ -7,7 +7,7 @@
 //! that is started with `join` does all of that by itself. An operator may reserve a place for it before, by its
 //! address ([`MemberRequest::Admit`]); the first node that asks from there takes that place.
 //!
-//! The only voter is replaced in two steps ([`sole_voter`]).
+//! A [`replacement`] waits for the stored files, and takes two steps for the only voter.
 //!
 //! An observer is let in the same way, but never asks to vote. See [`standby`] and [`forced`] for how the observers
 //! become the active site.
@@ -26,15 +26,15 @@ mod forced;
 mod join;
 pub(crate) mod markers;
 mod removal;
+mod replacement;
 mod reservation;
 mod rules;
-mod sole_voter;
 pub(crate) mod standby;
 mod steps;
 
 pub(crate) use join::{establish, form_or_join};
 pub use markers::{Removal, Takeover};
-pub use sole_voter::FileStoreSlot;
+pub use replacement::FileStoreSlot;
 
 use crate::node::core::NodeCore;
 use crate::peer::channel::CallError;

@@ -117,8 +117,8 @@ impl NodeCore {
         tracing::warn!(
             %node, cluster = %cluster_name, %revision,
             "this node was removed from the cluster and is shutting down. Its ID will not be reused, and \
-             you can delete its data directory. To rejoin, start the server with an empty data directory \
-             and --join"
+             you can delete its data directory. To rejoin, empty that directory and run the command that \
+             `onward cluster invite` prints, or start the server with --join in a cluster without access control"
         );
         self.standing.removal.send_replace(Some(Removal { revision }));
     }

@@ -1,9 +1,9 @@
-//! Disk space. A node whose disk is full cannot write its log and stops. Before that happens, the cluster refuses
+//! Disk space. A node whose disk is full cannot write its log. Before that happens, the cluster refuses
 //! writes that add data and still takes those that delete.
 //!
 //! Each node measures its own disk and reports it ([`crate::node::reports`]). The leader refuses writes when its own
 //! disk is short, or when the voters with enough space are not a majority. An unreachable member counts as full,
-//! because a node stops when its disk fills: otherwise the disks of a cluster would fill up one after the other. While
+//! because a full disk may be the reason: otherwise the disks of a cluster would fill up one after the other. While
 //! no known disk is short, nothing is refused, whoever is unreachable.
 //!
 //! A disk is short when less than the reserve is free, and until a quarter more than the reserve is free again. Below

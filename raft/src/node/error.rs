@@ -78,7 +78,8 @@ pub enum StartError {
     /// The node was removed from the cluster.
     #[error(
         "node {node} was removed from cluster `{cluster}`, and its ID cannot be reused. You can delete \
-         {path}. To rejoin, start the server with an empty data directory and `--join`", path = .path.display()
+         {path}. To rejoin, empty that directory and run the command that `onward cluster invite` prints, or start the server \
+         with `--join` in a cluster without access control", path = .path.display()
     )]
     Removed {
         path: PathBuf,

@@ -52,11 +52,13 @@ impl DataOptions {
         action: &str,
         yes: bool,
     ) -> Result {
-        // The server checks again, so a caller who may not read the list can continue.
-        let found = session.client.node_data(node).await;
-        let (apps, deleted) = found
-            .map(|it| (it.value.apps, it.value.deleted_apps))
-            .unwrap_or_default();
+        let (apps, deleted) = match session.client.node_data(node).await {
+            Ok(found) => (found.value.apps, found.value.deleted_apps),
+            // The server checks again, so a caller who may not read the list can continue.
+            Err(Error::Refused(problem)) if problem.status < 500 => Default::default(),
+            Err(_) if self.leave_data => Default::default(),
+            Err(error) => return Err(error.into()),
+        };
         if !deleted.is_empty() {
             session.output.message(&format!("warning: the only data of these deleted apps stays on node {node}, and no longer holds up a wipe of its machine: {}", printable(&deleted.join(", "))));
         }

@@ -1,15 +1,21 @@
-//! How a joining node replaces the only voter.
+//! How a joining node replaces a member.
+//!
+//! The member may have the only copy of a stored file, so the new node first fetches all files. It does not wait for a member
+//! that is down: that would leave the cluster a voter short, and save no file. The only voter is always waited for.
 //!
 //! A leader hands over leadership before it is removed, and the only voter has no successor. The new node therefore
 //! becomes a second voter first, and asks for the removal afterwards. Both requests are ordinary promotions.
-//!
-//! The only voter also has the only copy of the stored files, so the new node waits until it has fetched them.
 
 use super::markers::Joining;
 use crate::node::core::NodeCore;
+use crate::peer::wire::MemberRequest;
 use onward_node::FileStore;
 use onward_statemachine::{NodeId, files};
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
+
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Receives the node's file store, which starts after the node.
 pub type FileStoreSlot = Arc<OnceLock<Weak<dyn FileStore>>>;
@@ -25,7 +31,7 @@ pub(super) enum Prerequisite {
 
 impl NodeCore {
     /// The member that this node's next request for promotion should remove.
-    pub(super) fn next_replaced(&self, joining: &Joining) -> Result<Option<NodeId>, Prerequisite> {
+    pub(super) async fn next_replaced(&self, joining: &Joining) -> Result<Option<NodeId>, Prerequisite> {
         let Some(old) = joining.replaces else {
             return Ok(None);
         };
@@ -35,13 +41,24 @@ impl NodeCore {
         }
         let voters = self.voters();
         let is_sole = voters.contains(&old.0) && voters.iter().all(|id| [old.0, self.id()].contains(id));
-        if !is_sole {
-            return Ok(Some(old));
-        }
-        if !self.has_all_files() {
+        if !self.has_all_files() && (is_sole || self.responds(old).await) {
             return Err(Prerequisite::Files);
         }
-        Ok(voters.contains(&self.id()).then_some(old))
+        Ok((!is_sole || voters.contains(&self.id())).then_some(old))
+    }
+
+    async fn responds(&self, member: NodeId) -> bool {
+        let members = BTreeMap::from_iter(self.members());
+        let address = |id| members.get(&id).map(|node| node.peer.clone());
+        // This node may have taken over the member's address.
+        let Some(peer) = address(member.0).filter(|peer| Some(peer) != address(self.id()).as_ref()) else {
+            return false;
+        };
+        let request = MemberRequest::Standing {
+            id: self.identity.node,
+            cluster: self.cluster_id(),
+        };
+        self.ask_member(peer, &request, RESPONSE_TIMEOUT).await.is_ok()
     }
 
     fn has_all_files(&self) -> bool {
