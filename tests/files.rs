@@ -240,6 +240,8 @@ fn a_backup_has_its_files_beside_it() {
     let folder = format!("onward-{}.files", said["cluster_id"].as_str().expect("an id"));
     let beside = dir.path().join(folder).join(digest(&content));
     assert!(fs::read(&beside).expect("is there") == content);
+    let list = fs::read_to_string(beside.with_file_name("site.backup.list")).expect("is there");
+    assert_eq!(list, format!("{} {}\n", digest(&content), content.len()));
 
     let data = dir.path().join("data");
     let restore = |arguments: &[&str]| {
@@ -260,6 +262,15 @@ fn a_backup_has_its_files_beside_it() {
         well && verified["looked"].to_string().contains("digests"),
         "{verified}"
     );
+    let directory = beside.parent().expect("a directory");
+    let elsewhere = directory.with_extension("elsewhere");
+    fs::rename(directory, &elsewhere).expect("ours");
+    let (verified, well) = json(&["verify", text(&backup)]);
+    assert!(
+        !well && verified["findings"][0]["place"] == text(directory),
+        "{verified}"
+    );
+    fs::rename(&elsewhere, directory).expect("ours");
     fs::write(&beside, "damaged").expect("writable");
     let (verified, well) = json(&["verify", text(&backup)]);
     assert!(

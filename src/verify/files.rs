@@ -16,7 +16,15 @@ pub(super) fn verify(path: &Path, verdict: &mut Verdict, say: &mut dyn FnMut(&st
         // Errors in the backup itself were already reported.
         false => of_backup(path).unwrap_or_default(),
     };
-    if files.is_empty() {
+    let Some(directory) = files.first().and_then(|(_, file)| file.parent()) else {
+        return Ok(());
+    };
+    if let Ok(false) = directory.try_exists() {
+        verdict.findings.push(Finding {
+            place: directory.display().to_string(),
+            what: "the directory with the backup's stored files is missing; copy it next to the backup"
+                .to_owned(),
+        });
         return Ok(());
     }
     let (mut items, mut bytes) = (0, 0);

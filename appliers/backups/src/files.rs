@@ -2,7 +2,7 @@
 //! once, however many backups have it.
 //!
 //! A list for each backup, `NAME.list` in the same folder, names its content, so that content can be deleted with the
-//! last backup that has it.
+//! last backup that has it. `onward cluster backup` writes such a list too, which stays until the user deletes it.
 
 use crate::Scheduled;
 use crate::destination::{Name, Upload};

@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn retention_spares_the_files_of_a_backup_that_a_former_leader_is_still_taking() {
+    async fn retention_spares_the_files_of_manual_backups_and_of_one_that_a_former_leader_is_taking() {
         let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
         let cluster = uuid::Uuid::max();
         let folder = dir.path().join(files_folder(cluster));
@@ -141,13 +141,20 @@ mod tests {
             std::fs::write(folder.join(&digest), "").unwrap();
             (name, folder.join(digest))
         });
+        let manual = folder.join("4".repeat(64));
+        std::fs::write(&manual, "").unwrap();
+        std::fs::write(
+            folder.join("north.backup.list"),
+            format!("{} 0\n", "4".repeat(64)),
+        )
+        .unwrap();
         schedule(&node, &dir)
             .sweep_files(cluster, &[kept.0], &[deleted.0])
             .await
             .unwrap();
         assert_eq!(
-            [deleted.1, unfinished.1, kept.1].map(|file| file.exists()),
-            [false, true, true]
+            [deleted.1, unfinished.1, kept.1, manual].map(|file| file.exists()),
+            [false, true, true, true]
         );
     }
 

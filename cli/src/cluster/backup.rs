@@ -123,6 +123,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     // Store the files first, so that a backup under its final name is complete.
     let missing_files = files::store(session, &arguments, &summary.header, &files).await?;
     target.finish()?;
+    files::finish(&arguments, &summary.header)?;
     warn_of_app_data(session, &apps_without_backup).await;
     let stored = files.len() - missing_files.len();
     let done = Done {

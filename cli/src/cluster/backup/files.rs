@@ -5,7 +5,9 @@ use crate::shell::platform;
 use crate::shell::{Failure, Result, Session, size};
 use onward_api_client::backup::{Header, files_folder};
 use onward_api_client::client::Error;
-use std::io::Write;
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
 
 /// Stores the content that is not there yet. Returns the digests that `--allow-missing-files` skipped.
 pub(super) async fn store(
@@ -23,6 +25,8 @@ pub(super) async fn store(
     // Earlier releases let others read it.
     made.and_then(|()| platform::set_mode(&folder, 0o700))
         .map_err(|error| unwritable(&folder, &error))?;
+    let list = list_path(arguments, header, "part.list");
+    write_list(&list, &folder, files).map_err(|error| unwritable(&list, &error))?;
     for (place, (digest, bytes)) in files.iter().enumerate() {
         let path = folder.join(digest);
         if std::fs::metadata(&path).is_ok_and(|found| found.len() == *bytes) {
@@ -49,9 +53,7 @@ pub(super) async fn store(
             Err(error) => return Err(error.into()),
         };
         let part = path.with_added_extension("part");
-        let mut options = platform::private_options();
-        let options = options.create(true).truncate(true).write(true);
-        let mut file = options.open(&part).map_err(|error| unwritable(&part, &error))?;
+        let mut file = create(&part, &folder).map_err(|error| unwritable(&part, &error))?;
         while let Some(piece) = download.next().await? {
             file.write_all(&piece)
                 .map_err(|error| unwritable(&part, &error))?;
@@ -65,6 +67,40 @@ pub(super) async fn store(
     let synced = platform::sync_directory(&folder);
     synced.map_err(|error| unwritable(&folder, &error))?;
     Ok(missing)
+}
+
+/// Scheduled backups share the directory, so the servers must be able to read what root writes to it.
+fn create(path: &Path, folder: &Path) -> io::Result<File> {
+    let file = platform::private_options()
+        .create(true)
+        .truncate(true)
+        .write(true)
+        .open(path)?;
+    platform::give_to_owner_of(&file, folder);
+    Ok(file)
+}
+
+fn list_path(arguments: &Backup, header: &Header, extension: &str) -> PathBuf {
+    let folder = arguments.file.with_file_name(files_folder(header.cluster_id));
+    let name = arguments.file.file_name().unwrap_or_default();
+    folder.join(name).with_added_extension(extension)
+}
+
+/// Replaces the list of the backup that had this name before.
+pub(super) fn finish(arguments: &Backup, header: &Header) -> Result {
+    let [part, list] = ["part.list", "list"].map(|extension| list_path(arguments, header, extension));
+    match std::fs::rename(part, &list) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => Err(unwritable(&list, &error)),
+        _ => Ok(()),
+    }
+}
+
+/// The retention of scheduled backups in the same directory deletes all content that no list names.
+fn write_list(path: &Path, folder: &Path, files: &[(String, u64)]) -> io::Result<()> {
+    let lines = String::from_iter(files.iter().map(|(digest, size)| format!("{digest} {size}\n")));
+    let mut file = create(path, folder)?;
+    file.write_all(lines.as_bytes())?;
+    file.sync_all()
 }
 
 fn is_unavailable(error: &Error) -> bool {
