@@ -1,6 +1,6 @@
 //! Users, roles and client certificates on a secured cluster.
 
-use super::Etcdctl;
+use super::{Background, Etcdctl};
 use crate::support::command::{run, said, words};
 use crate::support::eventually;
 use crate::support::secure::Secure;
@@ -93,6 +93,11 @@ fn nothing_from_a_stolen_laptop_works_after_the_documented_response() {
     ));
     let thief = anonymous.with("--user shop:thief");
     thief.ok("get a");
+    let mut watch = Background::start(thief.command("watch a"));
+    eventually("the watch has begun", || {
+        site.ok(&words("kv put a b"), "");
+        watch.lines.try_recv().is_ok()
+    });
 
     eventually("the certificate is a second old", || {
         Utc::now().timestamp() > issued
@@ -104,6 +109,7 @@ fn nothing_from_a_stolen_laptop_works_after_the_documented_response() {
         "{revoked:?}"
     );
     thief.fails("get a", "authentication failed");
+    assert!(!watch.process.ended().success());
     site.ok(&words("token create ann --role admin"), "");
     stolen.fails("get a", "invalid auth token");
     let replacement = certificate("ann", "new.pem");

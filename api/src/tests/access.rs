@@ -397,6 +397,19 @@ async fn a_revoked_token_ends_its_streams() {
     assert!(body.frame().await.is_none(), "the stream ends");
 }
 
+#[tokio::test]
+async fn a_stream_does_not_pass_to_a_new_token_of_the_same_name() {
+    let site = Site::closed().await;
+    site.token("watcher", "onward_stolen", "reader").await;
+    let bearer = [("authorization", "Bearer onward_stolen")];
+    let mut body = site.raw("GET", "/v1/kv/watch", &bearer, "").await.into_body();
+    let successor = json!({"name": "watcher", "hash": hash("onward_new").to_vec(), "roles": ["reader"]});
+    let commands =
+        json!([{"Access": {"RevokeToken": {"name": "watcher"}}}, {"Access": {"CreateToken": successor}}]);
+    site.propose(json!({"Batch": commands})).await;
+    assert!(body.frame().await.is_none(), "the stream ends");
+}
+
 #[tokio::test(start_paused = true)]
 async fn tokens_show_when_they_were_last_used() {
     const HOUR: u64 = 3_600_000;

@@ -1,7 +1,9 @@
 //! `onward token` and `onward whoami`: the credentials of people and programs.
 
 use super::invitation::invitee;
-use crate::shell::{Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples};
+use crate::shell::{
+    Cell, Details, Failure, Result, Session, Table, Tone, commands, duration, exact, examples,
+};
 use chrono::{DateTime, TimeDelta, Utc};
 use clap::Args;
 use onward_api_client::client::{hash_digits, new_secret};
@@ -81,7 +83,7 @@ pub struct Revoke {
     /// Also revoke the tokens that this token created, directly or through other tokens
     #[arg(long)]
     descendants: bool,
-    /// Also revoke all sessions of the same person, and all tokens that stem from them
+    /// Also revoke all sessions of the same person, and all tokens that stem from them; sign-ins to apps are not ended
     #[arg(long, conflicts_with = "descendants")]
     person: bool,
     /// Skip the confirmation prompt
@@ -217,7 +219,14 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
     }
     session.output.confirm(&question, yes)?;
     let done = if person {
-        session.client.token_revoke_person(&name).await?
+        match session.client.token_revoke_person(&name).await {
+            Err(error) if error.is_not_found() => {
+                let advice =
+                    "; name one of the person's sessions or tokens, as `onward token list` shows them";
+                return Err(Failure::from(error).and(advice));
+            }
+            done => done?,
+        }
     } else {
         session.client.token_revoke_with(&name, descendants).await?
     };
@@ -243,6 +252,12 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         }
         lines.join("\n")
     })?;
+    if person {
+        session.output.message(
+            "warning: a browser that has signed in to an app keeps its access until `sso.session_s` has passed; to sign everybody \
+             out of all apps now, run `onward secret rotate-key`",
+        );
+    }
     // The caller may have revoked their own token, or may not be allowed to ask.
     if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, done.revision).await {
         session.output.message(&format!(

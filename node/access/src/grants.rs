@@ -11,13 +11,20 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 #[derive(Debug, Default)]
 pub(crate) struct RecentGrants(Mutex<AtRevision>);
 
+#[derive(Debug, Clone)]
+pub(crate) struct TokenGrants {
+    pub(crate) grants: Arc<Grants>,
+    /// Distinguishes the token from others that had or will have its name.
+    pub(crate) created: Option<Revision>,
+    expires: Option<Millis>,
+}
+
 #[derive(Debug, Default)]
 struct AtRevision {
     revision: Revision,
     /// The log's time at that revision.
     now: Millis,
-    /// With the end of each token.
-    by_token: HashMap<String, (Arc<Grants>, Option<Millis>)>,
+    by_token: HashMap<String, TokenGrants>,
     names: HashMap<Hash, String>,
     /// Kept across revisions, because owners rarely change.
     owners: Arc<Owners>,
@@ -61,11 +68,11 @@ impl RecentGrants {
     }
 
     /// The permissions of a token, if they were looked up at `revision` and have not ended.
-    pub(crate) fn known(&self, revision: Revision, name: &str, now: Millis) -> Option<Arc<Grants>> {
+    pub(crate) fn known(&self, revision: Revision, name: &str, now: Millis) -> Option<TokenGrants> {
         let recent = self.at(revision)?;
-        let (grants, ends) = recent.by_token.get(name)?;
-        ends.is_none_or(|ends| now.max(recent.now) < ends)
-            .then(|| grants.clone())
+        let found = recent.by_token.get(name)?;
+        let is_valid = found.expires.is_none_or(|expires| now.max(recent.now) < expires);
+        is_valid.then(|| found.clone())
     }
 
     /// The permissions of a token in `view`, which has this clock: at `now`, or at the log's time if that is later.
@@ -75,7 +82,7 @@ impl RecentGrants {
         clock: &Clock,
         name: &str,
         now: Millis,
-    ) -> Result<Result<Arc<Grants>, Refusal>, Fault> {
+    ) -> Result<Result<TokenGrants, Refusal>, Fault> {
         if let Some(grants) = self.known(clock.revision, name, now) {
             return Ok(Ok(grants));
         }
@@ -84,10 +91,15 @@ impl RecentGrants {
             Ok(grants) => Arc::new(grants),
             Err(refusal) => return Ok(Err(refusal)),
         };
-        let ends = token(view, name)?.and_then(|token| token.expires);
+        let token = token(view, name)?;
+        let grants = TokenGrants {
+            grants,
+            created: token.as_ref().map(|token| token.created),
+            expires: token.and_then(|token| token.expires),
+        };
         if let Some(mut recent) = self.turn_to(clock) {
             recent.owners = owners;
-            recent.by_token.insert(name.to_owned(), (grants.clone(), ends));
+            recent.by_token.insert(name.to_owned(), grants.clone());
         }
         Ok(Ok(grants))
     }

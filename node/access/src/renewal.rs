@@ -88,10 +88,11 @@ impl Renewal {
     }
 
     /// Has all servers but `without` trust new keys, and then present them. The secrets remain to be sealed for them.
+    /// Returns whether these are the keys of an interrupted renewal, which `without` may have received.
     ///
     /// # Errors
     /// If one of them does not take part.
-    pub async fn prepare(&self, without: Option<NodeId>) -> Result<(), RenewalError> {
+    pub async fn prepare(&self, without: Option<NodeId>) -> Result<bool, RenewalError> {
         let _alone = self.alone.lock().await;
         let status = self.context.cluster.status();
         if without == Some(status.node) {
@@ -109,7 +110,7 @@ impl Renewal {
         take(&self.ring, trust)?;
         self.ask(&others, &Request::Show).await?;
         take(&self.ring, Request::Show)?;
-        Ok(())
+        Ok(standings.iter().any(|standing| standing.next.is_some()))
     }
 
     /// The next keys: those of an interrupted renewal, preferring any that a server already presents.

@@ -1,7 +1,7 @@
 //! Authorized access to state and log. Every request takes it in the name of a caller, whose rights are
 //! looked up in the very state that is read, so that a revocation holds for reads as it does for writes.
 
-use crate::grants::RecentGrants;
+use crate::grants::{RecentGrants, TokenGrants};
 use crate::uses::Uses;
 use onward_node::{Freshness, Past, PastError, Proposal, ProposeError, Proposer, ReadError, Reader};
 use onward_statemachine::access::{
@@ -218,7 +218,7 @@ struct Asker {
     caller: Caller,
     need: Option<Need>,
     /// The caller's permissions when the request was first checked.
-    admitted_with: OnceLock<Arc<Grants>>,
+    admitted_with: OnceLock<TokenGrants>,
 }
 
 impl Session {
@@ -287,10 +287,10 @@ impl Session {
             ..
         } = &*self.asker
             && need.written_app().is_none()
-            && let Some(grants) = recent.known(reader.stamp().applied, token, proposer.now())
-            && need.is_met(&grants)
+            && let Some(found) = recent.known(reader.stamp().applied, token, proposer.now())
+            && need.is_met(&found.grants)
         {
-            self.asker.admitted_with.get_or_init(|| grants);
+            self.asker.admitted_with.get_or_init(|| found);
             return Ok(());
         }
         self.look(|_| Ok(()))
@@ -306,10 +306,20 @@ impl Session {
         let Caller::Token(token) = &self.asker.caller else {
             return Ok(Ok(Arc::new(Grants::All)));
         };
-        let grants = match self.node.recent.of(view, clock, token, now)? {
-            Ok(grants) => grants,
+        let found = match self.node.recent.of(view, clock, token, now)? {
+            Ok(found) => found,
             Err(refusal) => return Ok(Err(refusal)),
         };
+        // A stream must not outlive its token because another one has taken the name.
+        if self
+            .asker
+            .admitted_with
+            .get()
+            .is_some_and(|first| first.created != found.created)
+        {
+            return Ok(Err(Refusal::TokenUnknown { token: token.clone() }));
+        }
+        let grants = Arc::clone(&found.grants);
         let missing = match &self.asker.need {
             Some(need) => need.missing(view, &grants)?,
             None => None,
@@ -317,7 +327,7 @@ impl Session {
         Ok(match missing {
             Some(missing) => Err(grants.refusal(token, missing)),
             None => {
-                self.asker.admitted_with.get_or_init(|| Arc::clone(&grants));
+                self.asker.admitted_with.get_or_init(|| found);
                 Ok(grants)
             }
         })
@@ -471,7 +481,7 @@ impl Session {
         // Key-value writes are the most frequent commands, and their permissions depend only on the rules.
         let grants = match self.asker.caller {
             Caller::Anybody => Some(&*OPEN),
-            _ => self.asker.admitted_with.get().map(|grants| &**grants),
+            _ => self.asker.admitted_with.get().map(|first| &*first.grants),
         };
         if !grants.is_some_and(|grants| allows_keys(grants, &proposal.command)) {
             self.permit(&proposal.command)?;

@@ -73,15 +73,10 @@ pub(super) async fn to(
         };
         let mut client = TokioIo::new(client);
         let both = tokio::io::copy_bidirectional(&mut client, &mut server);
-        let revoked = async {
-            while app.session.is_good() {
-                tokio::time::sleep(super::serve::ALIVE).await;
-            }
-        };
         tokio::select! {
             // An error only means that one side disconnected.
             _ = both => {}
-            () = revoked => {}
+            () = super::serve::revoked(&app) => {}
             () = app.dependencies.shutdown.cancelled() => {}
         }
         drop(permit);

@@ -18,6 +18,7 @@ const START: Duration = Duration::from_secs(30);
 /// The keep-alive interval of an idle connection, so that nothing on the way closes it; also how soon a token's
 /// revocation takes effect.
 pub(super) const ALIVE: Duration = Duration::from_secs(15);
+const REVOKED: &str = "the token used for this connection is no longer valid: it was revoked or has expired, or its team is suspended";
 
 /// Runs one command for the client of the socket, on this server or on an agent.
 pub(super) async fn serve(app: &App, name: Name, within: Within, agent: Option<NodeId>, socket: WebSocket) {
@@ -58,6 +59,8 @@ async fn carry(
             tokio::select! {
                 end = tell(app, output.as_mut(), &mut sends) => end,
                 () = receives => return,
+                // Sending blocks for as long as the client does not read.
+                () = revoked(app) => failed(REVOKED.to_owned()),
                 () = app.dependencies.shutdown.cancelled() => failed("this node is shutting down".to_owned()),
             }
         }
@@ -65,6 +68,13 @@ async fn carry(
     // The client may be gone, so errors are ignored.
     let _ = sends.send(text(&end)).await;
     let _ = sends.close().await;
+}
+
+/// Returns once the caller is no longer authorized.
+pub(super) async fn revoked(app: &App) {
+    while app.session.is_good() {
+        tokio::time::sleep(ALIVE).await;
+    }
 }
 
 fn failed(reason: String) -> FromCommand {
@@ -166,7 +176,7 @@ async fn tell(
     loop {
         let said = tokio::time::timeout(ALIVE, output.next()).await;
         if !app.session.is_good() {
-            return failed("the token used for this connection is no longer valid: it was revoked or has expired, or its team is suspended".to_owned());
+            return failed(REVOKED.to_owned());
         }
         let message = match said {
             Err(_) => Message::Ping(Vec::new().into()),

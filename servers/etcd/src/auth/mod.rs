@@ -16,7 +16,7 @@ use http::HeaderMap;
 use onward_access::{ClientCertificate, hash, is_password};
 use onward_node::Freshness;
 use onward_statemachine::access;
-use onward_statemachine::{Fault, Millis, View};
+use onward_statemachine::{Fault, Millis, Revision, View};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -30,6 +30,26 @@ fn claim(view: &dyn View, user: &str, expires: Millis) -> std::result::Result<Op
     let salt = access::password(view, user)?.map(|password| password.salt);
     let token = access::token(view, user)?;
     Ok(token.map(|token| format!("{SESSION_PREFIX}{user} {} {} {salt:?}", expires.0, token.created)))
+}
+
+/// What a session depends on besides its token. A stream outlives its session's expiry, but not a change of these.
+#[derive(PartialEq, Eq)]
+pub(crate) struct Basis {
+    password: Option<access::Password>,
+    key_renewal: Option<Revision>,
+}
+
+impl Basis {
+    /// `None` for a client that is not authenticated.
+    pub(crate) fn of(call: &Call) -> Option<Basis> {
+        let user = call.token()?;
+        call.server.context.reader.read(|view| {
+            Ok(Some(Basis {
+                password: access::password(view, user)?,
+                key_renewal: access::last_key_renewal(view)?.map(|renewal| renewal.revision),
+            }))
+        })
+    }
 }
 
 fn user_of_session(server: &Server, session: &str) -> Option<String> {

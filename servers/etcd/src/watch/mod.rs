@@ -5,6 +5,7 @@ mod watcher;
 
 pub(crate) use hub::{Hub, Position};
 
+use crate::auth::Basis;
 use crate::call::Call;
 use crate::errors::{Error, INVALID_TOKEN, Result};
 use crate::kv::key_range;
@@ -36,6 +37,7 @@ enum Outgoing {
 
 struct WatchStream {
     call: Call,
+    basis: Option<Basis>,
     requests: Fuse<Messages<WatchRequest>>,
     subscription: Subscription,
     interruption: BoxFuture<'static, Error>,
@@ -49,6 +51,7 @@ struct WatchStream {
 }
 
 pub(crate) async fn watch(call: Call, requests: Messages<WatchRequest>) -> Result<Messages<WatchResponse>> {
+    let basis = Basis::of(&call);
     call.start_recording().await?;
     let server = Arc::clone(&call.server);
     let requires_leader = call.requires_leader;
@@ -64,6 +67,7 @@ pub(crate) async fn watch(call: Call, requests: Messages<WatchRequest>) -> Resul
         next_id: 0,
         outgoing: VecDeque::new(),
         is_progress_requested: false,
+        basis,
         call,
     };
     Ok(stream::try_unfold(stream, async |mut stream| {
@@ -100,7 +104,7 @@ impl WatchStream {
             () = self.subscription.changed() => {}
             () = tokio::task::yield_now(), if !self.lagging.is_empty() => {}
         }
-        if is_tick && !self.call.session.is_good() {
+        if is_tick && (!self.call.session.is_good() || Basis::of(&self.call) != self.basis) {
             return Err(INVALID_TOKEN.into());
         }
         if let Some(id) = self.lagging.pop_first() {
