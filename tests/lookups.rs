@@ -340,3 +340,18 @@ fn a_file_takes_in_others() {
         assert!(faults.iter().all(|fault| said.contains(fault)), "{said}");
     }
 }
+
+#[test]
+fn a_zone_without_records_does_not_become_a_primary_zone() {
+    let cluster = Cluster::start(1);
+    let unfollow = || {
+        let output = cluster.cli(&["dns", "zone", "unfollow", "example.org"]);
+        assert!(!output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    assert!(unfollow().contains("example.org"));
+    // The cluster does not have the zone, so it cannot transfer it to itself.
+    cluster.ok(&["dns", "zone", "follow", "example.org", &cluster.nodes[0].dns]);
+    assert!(unfollow().contains("has not been transferred yet"));
+    cluster.ok(&["dns", "zone", "remove", "example.org", "--yes"]);
+}

@@ -105,6 +105,9 @@ async fn schedule(pass: &Pass, storage: Storage, about: &About) -> Result<(), Pa
     if now.since(about.packed_at) < (history_ms / 10).clamp(EVERY_MS.0, EVERY_MS.1) {
         return Ok(());
     }
+    if pass.read(|view| objects::is_importing(view, now, storage, about)) {
+        return Ok(());
+    }
     let until = Tid::at(Millis(now.0.saturating_sub(history_ms)));
     let oldest =
         pass.read(|view| objects::transactions(view, storage, Some(about.packed), Order::Ascending, 1));

@@ -157,9 +157,15 @@ pub(super) async fn import(
     if without_blobs || !file.is_file() {
         return Ok(());
     }
-    let wanted = look_at(&file).await?.blobs;
-    let remedy = "run the import again with `--blobs DIR`, where DIR is the original storage's `blob-dir`";
-    check_blobs(&file, blobs::missing(session, &storage, &wanted).await?, remedy)
+    check_imported_blobs(session, &file, &storage).await
+}
+
+/// Fails unless the storage has every blob that the file refers to.
+pub(super) async fn check_imported_blobs(session: &mut Session<'_>, file: &Path, storage: &str) -> Result {
+    let wanted = look_at(file).await?.blobs;
+    let remedy =
+        "run a plain import again with `--blobs DIR`, where DIR is the original storage's `blob-dir`";
+    check_blobs(file, blobs::missing(session, storage, &wanted).await?, remedy)
 }
 
 /// Lets clients write, by importing an empty file.

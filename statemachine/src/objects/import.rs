@@ -4,7 +4,7 @@ use super::command::{Refusal, Reply, refuse};
 use super::pending::{Change, CountChange, Piece, Restored, Stored};
 use super::types::*;
 use super::{Event, Oid, Storage, Tid, query, vote};
-use crate::core::{Accepted, Context, Decision, Fault, NodeId, Revision, Stop, View};
+use crate::core::{Accepted, Context, Decision, Fault, Millis, NodeId, Revision, Stop, View};
 use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -39,16 +39,16 @@ pub struct Imported {
 ///
 /// From [`LASTING_IMPORT_FEATURE_LEVEL`] on, an interrupted import blocks them until it is finished, unless a client has already
 /// written at an earlier level.
-pub(super) fn is_under_way(
+pub fn is_importing(
     view: &dyn View,
-    ctx: &Context,
+    now: Millis,
     storage: Storage,
     about: &super::About,
 ) -> Result<bool, Fault> {
     let Some(imported_at) = about.imported_at else {
         return Ok(false);
     };
-    if ctx.now.since(imported_at) < IMPORT_PATIENCE_MS {
+    if now.since(imported_at) < IMPORT_PATIENCE_MS {
         return Ok(true);
     }
     let last = query::transaction(view, storage, query::head(view, storage)?.tid)?;

@@ -43,7 +43,7 @@ pub(crate) use check::check;
 pub use command::{CONFLICTS_MAX, Command, Conflict, Part, Refusal, Reply, decide};
 pub use event::Event;
 pub(crate) use event::{drop_unlogged, evolve};
-pub use import::{IMPORT_PATIENCE_MS, IMPORTER, Imported, Original};
+pub use import::{IMPORT_PATIENCE_MS, IMPORTER, Imported, Original, is_importing};
 pub use pack::{Removal, SWEEP_MAX, Swept};
 pub use pending::{
     Change, CountChange, Failure, Op, Pending, Phase, Piece, Prepared, Restored, Stored, VoteRequest,

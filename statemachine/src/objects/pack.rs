@@ -7,10 +7,14 @@ use super::command::{Refusal, Reply, refuse};
 use super::storage::{About, Pack, Settings};
 use super::tid::Newest;
 use super::types::*;
-use super::{Event, Oid, Storage, Tid, blobs, query, segments, vote};
+use super::{Event, Oid, Storage, Tid, blobs, import, query, segments, vote};
 use crate::core::{Accepted, Context, Decision, Fault, Revision, Txn, View};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+/// The feature level from which a storage is not packed during an import.
+const IMPORT_CHECK_FEATURE_LEVEL: u32 = 12;
 
 /// The most revisions that are removed at once.
 pub const SWEEP_MAX: usize = 10_000;
@@ -47,6 +51,12 @@ pub(super) fn set(view: &dyn View, storage: Storage, settings: &Settings) -> Dec
 /// Begins a pack. A pack up to an earlier transaction than the last pack has nothing to do.
 pub(super) fn begin(view: &dyn View, ctx: &Context, storage: Storage, until: Tid) -> Decided {
     let about = vote::about(view, storage)?;
+    // The rest of the file may refer to objects and revisions that look unused now.
+    if system::gate(view)?.feature_level >= IMPORT_CHECK_FEATURE_LEVEL
+        && import::is_importing(view, ctx.now, storage, &about)?
+    {
+        return refuse(Refusal::Importing);
+    }
     let until = until.min(query::head(view, storage)?.tid);
     if until <= about.packed {
         return Ok(Accepted::unchanged());

@@ -104,7 +104,7 @@ pub(super) fn vote(
     ballot: &VoteRequest,
 ) -> Decided {
     let about = about(view, storage)?;
-    if import::is_under_way(view, ctx, storage, &about)? {
+    if import::is_importing(view, ctx.now, storage, &about)? {
         return refuse(Refusal::Importing);
     }
     let mut row = match transaction {

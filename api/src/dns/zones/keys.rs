@@ -303,8 +303,25 @@ async fn follow(
 }
 
 async fn unfollow(app: App, Path(zone): Path<String>, Conditional { call, .. }: Conditional) -> Answer {
+    let zone = name(&zone)?;
+    let found = app
+        .read(Fresh::default(), |view| {
+            Ok((zones::get(view, &zone)?, zones::origin(view, &zone)?))
+        })
+        .await?;
+    match found.value {
+        (Some(_), _) => {}
+        (None, None) => return Err(missing(&zone)),
+        (None, Some(_)) => {
+            let code = zones::Refusal::NotFound { zone: zone.clone() }.code();
+            return Err(code.because(format!(
+                "zone {zone} has not been transferred yet, so it has no records to keep; see `onward status`, or remove it with \
+                 `onward dns zone remove`"
+            )));
+        }
+    }
     let command = Command::Follow {
-        zone: name(&zone)?,
+        zone,
         servers: Vec::new(),
         key: None,
     };

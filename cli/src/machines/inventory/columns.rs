@@ -338,8 +338,8 @@ impl Columns {
         text.map(address).transpose()
     }
 
-    /// All addresses of a row.
-    fn link(&self, row: &Row) -> Link {
+    /// All addresses of a row. Words such as `dhcp` or `eth0` are ignored.
+    fn link(&self, row: &Row) -> Result<Link, String> {
         let is_ipv6 = |title: &str| {
             ["ipv6", "ipv6address", "primaryip6", "primaryipv6"].contains(&&*words(title).concat())
         };
@@ -354,9 +354,13 @@ impl Columns {
             .chain(ipv6.map(String::as_str))
             .flat_map(cells::list)
         {
-            link.add(&text);
+            let is_numeric =
+                text.matches(['.', ':']).count() >= 3 && text.starts_with(|c: char| c.is_ascii_digit());
+            if !link.add(&text) && (is_numeric || text.contains("::")) {
+                return Err(format!("`{text}` is not an IP address"));
+            }
         }
-        link
+        Ok(link)
     }
 
     fn cell<'r>(&self, row: &'r Row, column: &str) -> Option<&'r str> {
@@ -414,7 +418,7 @@ impl Columns {
             role: self.cell(row, "role").map(role),
             index,
             said,
-            links: vec![self.link(row)],
+            links: vec![self.link(row)?],
             macs: macs
                 .map_err(|why| format!("column macs: {why}"))?
                 .unwrap_or_default(),
@@ -444,7 +448,9 @@ impl Columns {
             // The name only identifies the machine.
             entry.notes.retain(|title, _| !is_name_title(title));
         }
-        let machine = entry.merge(defaults).ok_or_else(|| missing("role"))?;
+        let machine = entry
+            .merge(defaults)
+            .ok_or_else(|| missing("role") + "; fill in the column or use `--role`")?;
         if bmc_address.is_some() && machine.spec.bmc.is_none() {
             return Err(
                 "column bmc_kind: a value is required when bmc_address is set; fill in the column or use \

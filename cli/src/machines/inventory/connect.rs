@@ -79,6 +79,9 @@ pub(super) fn settle(
         for subnet in &subnets {
             subnet.skip("placing machines by address or rack creates no networks", report);
         }
+        if defaults.place_by == PlaceBy::Address {
+            warn_of_unplanned(machines, defaults, report);
+        }
         return Vec::new();
     }
     // A table whose addresses follow its racks is better served by an address plan.
@@ -152,6 +155,38 @@ pub(super) fn settle(
     created
 }
 
+/// Reports the addresses that a machine does not get from the slot of its first address.
+fn warn_of_unplanned(machines: &[Machine], defaults: &Defaults, report: &mut Report) {
+    let slot_of = |address| match address {
+        IpAddr::V4(address) => places::place(defaults.plan.as_ref()?, address),
+        IpAddr::V6(_) => None,
+    };
+    for machine in machines {
+        let first = machine.said.address.map(|address| IpAddr::V4(address.ip));
+        for &(address, _) in machine.links.iter().flat_map(|link| &link.addresses) {
+            if Some(address) != first
+                && slot_of(address).is_none_or(|slot| Some(slot) != first.and_then(slot_of))
+            {
+                let serial = &machine.spec.serial;
+                report.warn(
+                    machine.line,
+                    format!(
+                        "ignoring {address} of machine `{serial}`, which the address plan does not give it"
+                    ),
+                );
+            }
+        }
+    }
+}
+
+/// Whether a machine with these interfaces gets addresses from the plan.
+pub(super) fn uses_plan(interfaces: &[Interface]) -> bool {
+    interfaces.is_empty()
+        || interfaces
+            .iter()
+            .any(|it| it.addresses.iter().any(|text| text == PLAN))
+}
+
 /// A subnet of the address plan becomes a network only for the interfaces in it.
 fn is_needed(subnet: &Subnet, machines: &[Machine], defaults: &Defaults) -> bool {
     let planned = defaults
@@ -174,10 +209,7 @@ fn connect(machine: &mut Machine, networks: &mut Networks, defaults: &Defaults) 
     let mut interfaces = present
         .map(|present| present.interfaces.clone())
         .unwrap_or_default();
-    let was_planned = interfaces.is_empty()
-        || interfaces
-            .iter()
-            .any(|it| it.addresses.iter().any(|text| text == PLAN));
+    let was_planned = uses_plan(&interfaces);
     let plan = defaults
         .plan
         .as_ref()

@@ -114,6 +114,13 @@ fn by_address(machines: &mut [Machine], plan: &AddressPlan, defaults: &Defaults,
             continue;
         };
         let has = format!("machine `{}` has address {ip}", spec.serial);
+        if spec.interfaces.is_none()
+            && let Some(present) = defaults.registered.get(&spec.serial)
+            && !super::connect::uses_plan(&present.interfaces)
+        {
+            report.refuse(*line, format!("{has}, which is in no network, but the machine has only fixed addresses; declare the subnet with `onward network set`, or change the machine's interfaces"));
+            continue;
+        }
         let why = match place(plan, ip) {
             Some((rack, index)) if spec.index.is_none_or(|said| said == index) => {
                 if let Some(before) = taken.insert((rack, index), *line) {

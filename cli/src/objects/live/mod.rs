@@ -6,7 +6,7 @@
 mod source;
 
 use super::blobs;
-use super::data_fs::{end_import, failed};
+use super::data_fs::{check_imported_blobs, end_import, failed};
 use crate::shell::{Failure, Result, Session, count, exact, size};
 use onward_api_client::wire::storages::Storage;
 use onward_zodb::filestorage::ReadError;
@@ -138,6 +138,7 @@ impl<'a> Importer<'a> {
                 )));
             }
             self.sent_at = Some(Instant::now());
+            self.totals.transactions += imported.transactions;
             let (sent, gone) = blobs::upload(session, storage, increment.blobs).await?;
             if gone > 0 {
                 session.output.message(&format!(
@@ -146,7 +147,6 @@ impl<'a> Importer<'a> {
                 ));
             }
             self.totals.blobs += sent;
-            self.totals.transactions += increment.transactions;
             self.totals.tid = imported.tid;
             self.tid = self.tid.max(increment.last.tid);
             self.source.last = increment.last;
@@ -276,5 +276,13 @@ pub(super) async fn finish(session: &mut Session<'_>, options: Options) -> Resul
     );
     session.output.done(&importer.totals, |_| {
         format!("{progress}; storage `{storage}` accepts writes, and its last transaction is {last}")
-    })
+    })?;
+    if options.without_blobs {
+        return Ok(());
+    }
+    // After the end of the import, so that reading the whole file adds no downtime.
+    session
+        .output
+        .message("checking that all blobs were imported; you can start the application meanwhile");
+    check_imported_blobs(session, &options.file, storage).await
 }

@@ -52,6 +52,22 @@ fn a_line_is_a_machine() {
 }
 
 #[test]
+fn a_mistyped_address_is_refused() {
+    for cell in [
+        "10.20.0.7(mgmt)",
+        "10.20.0.7:22",
+        "10.20.0.7 10.20.0.300",
+        "fd00:::7",
+    ] {
+        let failure = wrong(&format!("serial,rack,role,ip\nS1,3,worker,{cell}\n"));
+        assert!(
+            failure.contains("line 2") && failure.contains("is not an IP address"),
+            "{failure}"
+        );
+    }
+}
+
+#[test]
 fn titles_are_checked() {
     assert_eq!(
         wrong("serial,rak\n"),
@@ -98,7 +114,7 @@ fn every_wrong_line_is_named() {
             "rack.csv line 2, column rack: `x` is not a valid non-negative integer",
             "rack.csv line 4, column serial: `S2` already appears on line 3",
             "rack.csv line 6, column index: index 4 in rack 1 is already used on line 3",
-            "rack.csv line 7, column role: a value is required",
+            "rack.csv line 7, column role: a value is required; fill in the column or use `--role`",
             "rack.csv line 8, column serial: a value is required",
             "rack.csv line 9, column macs: `AA:BB:CC:00:11:22` already appears on line 3",
             "rack.csv line 10, column bmc_address: `10.0.0` is not an IP address",
