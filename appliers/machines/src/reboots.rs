@@ -6,7 +6,7 @@ use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_statemachine::apply::rehearse;
 use onward_statemachine::deployments::addons::replication;
-use onward_statemachine::deployments::{agents, nodes};
+use onward_statemachine::deployments::{agents, data, nodes};
 use onward_statemachine::machines::power::{self, Action, Device};
 use onward_statemachine::machines::progress::{self, Stage};
 use onward_statemachine::machines::provisioning::{self, Kind, Phase, Request};
@@ -115,6 +115,27 @@ pub(crate) fn may_restart(view: &dyn View, node: NodeId, now: Millis) -> Result<
         && replication::before_restart(view, &[node], drained.since, now)?.is_none())
 }
 
+/// Why a machine must not be reinstalled by the user's template, which may erase its disks.
+fn data_at_risk(view: &dyn View, serial: &Serial) -> Result<Option<String>, Fault> {
+    const KEEPS_DATA: &str = "If your template keeps the data, use `onward machine reboot start --boot pxe`";
+    let Some(machine) = registry::get(view, serial)? else {
+        return Ok(None);
+    };
+    if machine.is_server() {
+        return Ok(Some(format!("it is an Onward server. {KEEPS_DATA}")));
+    }
+    for (node, _) in provisioning::agents_on(view, &machine)? {
+        let mut apps = Workload::of(view, node)?.with_data;
+        apps.extend(data::deleted_apps_on(view, node)?);
+        if let Some(app) = apps.first() {
+            return Ok(Some(format!(
+                "it stores the data of app `{app}`; move it with `onward node drain {node} --move-data`. {KEEPS_DATA}"
+            )));
+        }
+    }
+    Ok(None)
+}
+
 /// The commands that end the reboots which are over, and begin the next ones.
 fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<AnyCommand>, Fault> {
     let members = reboots::members(view, number)?;
@@ -183,6 +204,7 @@ fn plan(view: &dyn View, number: u64, round: &Round, now: Millis) -> Result<Vec<
         ) {
             (Some(task), _) => Some(format!("its {} task is {}", task.kind, task.phase)),
             (None, Err(Stop::Refuse(refusal))) => Some(refusal.to_string()),
+            _ if round.plan.update && record.system.is_none() => data_at_risk(view, &serial)?,
             _ => None,
         };
         if failure.is_some() {

@@ -84,6 +84,23 @@ async fn a_round_reboots_the_next_machine_once_the_last_is_done() {
 }
 
 #[tokio::test]
+async fn a_server_is_not_reinstalled_by_a_template() {
+    let node = site();
+    node.accept_json(
+        r#"{"Registry": {"Register": {"machines": [{"serial": "S", "rack": 0, "role": "worker",
+            "labels": {"onward-server": "true"}, "macs": [], "bmc": {"kind": "redfish", "address": "127.0.0.4"}}]}}}"#,
+    );
+    node.accept_json(r#"{"Registry": {"SetState": {"serial": "S", "state": "Healthy", "reason": ""}}}"#);
+    node.accept_json(
+        r#"{"Reboots": {"Start": {"serials": ["A", "S"],
+            "plan": {"at_once": 2, "failures_max": 1, "update": true, "ready_ms": 60000, "reason": ""}}}}"#,
+    );
+    node.run_once(&mut Reboots).await.unwrap();
+    assert!(order(&node, "A").is_some());
+    assert_eq!(order(&node, "S"), None);
+}
+
+#[tokio::test]
 async fn a_retiring_machine_is_switched_off_once() {
     let node = site();
     node.accept_json(

@@ -315,6 +315,13 @@ impl Worker {
             (_, None) if member.agent.is_none() && age_ms > UNCONFIRMED_MS => {
                 member.terminate(pool, Cause::Unconfirmed)
             }
+            // A wrong account or a missing tag also hides a machine, and it would be deleted once it is listed again.
+            _ if is_unresponsive && member.workload.has_data => {
+                return Err(format!(
+                    "the provider does not list machine `{0}`, which stores app data; if it is gone, run `onward node remove {0} --leave-data`",
+                    member.name
+                ));
+            }
             _ if row.node.is_some() && is_unresponsive => member.terminate(pool, Cause::Vanished),
             _ if row.node.is_some() && age_ms > LISTING_DELAY_MS => {
                 return Err(format!(

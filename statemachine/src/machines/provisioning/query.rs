@@ -43,11 +43,17 @@ pub fn hardware(view: &dyn View, machine: &Machine) -> Result<Option<Hardware>, 
     }
 }
 
-/// Includes agents that joined with an ordinary invitation, which only their address ties to the machine.
+/// Includes agents that joined with an ordinary invitation, which only their address or name ties to the machine.
 pub fn agents_on(view: &dyn View, machine: &Machine) -> Result<Vec<(NodeId, Agent)>, Fault> {
     let ips = registry::ips(view, machine)?;
+    let name = if is_enabled(view)? {
+        registry::host_name(view, &machine.serial)?
+    } else {
+        None
+    };
     let is_on = |agent: &Agent| match (&agent.machine, &agent.registration) {
         (Some(serial), _) => *serial == machine.serial,
+        (None, _) if name.as_ref() == Some(&agent.name) => true,
         (None, Some(it)) => it
             .address
             .parse::<SocketAddr>()
