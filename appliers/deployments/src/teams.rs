@@ -214,7 +214,11 @@ fn delete_app(
                 copy.node
             ));
         }
-        if !is_waiting && data::get(view, &app)?.is_some() {
+        // Onward does not delete volume claims. Their record blocks the name, so that no other team mounts them.
+        if !is_waiting
+            && let Some(data) = data::get(view, &app)?
+            && agents::kubernetes::get(view, data.node)?.is_none()
+        {
             commands.push(Command::AppData(data::Command::GiveUp { app: app.clone() }));
         }
         let holders = teams::holders_of(view, &app)?.into_iter();

@@ -112,7 +112,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     /// users, for example by running as root or from the packaged systemd unit.
     "apps.user": Text, or "the server's user; in a secured cluster, `onward-apps` if it exists, otherwise `nobody`";
     /// Unused user and group IDs for the [users of teams](../guides/teams.md#isolation-outside-containers), as
-    /// `FIRST-LAST`. Each team that was ever created needs one ID.
+    /// `FIRST-LAST`. Each team that was ever created needs one ID, and each restore of the cluster skips 500.
     "apps.team_uids": Text = "70000-99999";
     /// Memory that replicas can [reserve](../guides/scaling.md#reservations) on this node, in MiB.
     "apps.reservable_memory_mib": Number, or "all of the machine's memory";

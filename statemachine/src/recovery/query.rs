@@ -88,6 +88,11 @@ pub(super) fn is_listed(view: &dyn View, row: &PausedWork) -> Result<bool, Fault
     Ok(!row.is_cancelled && row.work.is_current(view)?)
 }
 
+/// The number of restores and forced activations in the cluster's history.
+pub(crate) fn count(view: &dyn View) -> Result<u32, Fault> {
+    Ok(RECOVERIES.list(view, &Range::all(), usize::MAX)?.len() as u32)
+}
+
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let newest = RECOVERIES.last(view, &Range::all())?;
     if newest != last(view)?.map(|last| (last.revision.0, last.shared)) {

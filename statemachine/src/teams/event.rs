@@ -3,8 +3,13 @@ use super::terms::{POLICY, Policy, SUSPENSIONS, Suspension, TERMS, Terms};
 use super::types::*;
 use crate::core::{Context, Fault, Txn};
 use crate::deployments::apps::Name;
+use crate::recovery;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+/// A restore forgets the teams that were created after its backup, but their users still own files on the nodes. New teams
+/// therefore skip this many numbers.
+const NUMBERS_PER_RECOVERY: u32 = 500;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Event {
@@ -55,9 +60,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             let (number, created) = match TEAMS.get(txn, name)? {
                 Some(team) => (team.number, team.created),
                 None => {
-                    let number = CREATED.get(txn, &())?.unwrap_or(0);
-                    CREATED.put(txn, &(), &(number + 1));
-                    (number, ctx.revision)
+                    let count = CREATED.get(txn, &())?.unwrap_or(0);
+                    CREATED.put(txn, &(), &(count + 1));
+                    (count + recovery::count(txn)? * NUMBERS_PER_RECOVERY, ctx.revision)
                 }
             };
             let team = Team {

@@ -146,7 +146,7 @@ pub(super) fn suspend(view: &dyn View, name: &str, deletes: bool) -> Decision<Ev
     Ok(Accepted::events(events))
 }
 
-/// Refuses to delete a team's secrets and files, or `only` one of them, if an app of another team uses them.
+/// Refuses to delete a team's secrets, files and repositories, or `only` one of them, if an app of another team uses them.
 fn check_unused_by_others(view: &dyn View, team: &str, only: Option<&Object>) -> Result<(), Stop<Refusal>> {
     for (app, row) in apps::list(view, None, usize::MAX)?.items {
         let other = team_of(view, &app)?;
@@ -166,11 +166,19 @@ fn check_unused_by_others(view: &dyn View, team: &str, only: Option<&Object>) ->
             .source
             .archive()
             .map(|name| Object::new(Owned::File, name));
+        let repository = row
+            .spec
+            .source
+            .pushed_to()
+            .map(|name| Object::new(Owned::App, &name.0));
         for object in secrets
             .chain(archive)
+            .chain(repository)
             .filter(|it| only.is_none_or(|only| only == it))
         {
-            if owner(view, &object)?.team == team && object_exists(view, &object)? {
+            // A repository outlives its app while another app uses it.
+            let exists = object.kind == Owned::App || object_exists(view, &object)?;
+            if exists && owner(view, &object)?.team == team {
                 return refuse(Refusal::UsedElsewhere { object, app, other });
             }
         }
