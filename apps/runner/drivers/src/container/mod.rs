@@ -257,7 +257,8 @@ impl ContainerDriver {
             self.copy_rest(id).await;
             self.note_end(id, found.state.unwrap_or_default())?;
             let directory = found.config.and_then(|it| it.working_dir).unwrap_or_default();
-            let kept = Box::pin(self.keep_added_volumes(id, &directory))
+            let mounts = found.mounts.unwrap_or_default();
+            let kept = Box::pin(self.keep_added_volumes(id, &directory, &mounts))
                 .await
                 .map_err(DriverError::io(
                     "cannot move the replica's files to its new volume".to_owned(),

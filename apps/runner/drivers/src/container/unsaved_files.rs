@@ -2,7 +2,7 @@
 
 use super::ContainerDriver;
 use crate::{InstanceId, local};
-use bollard::models::ChangeType;
+use bollard::models::{ChangeType, MountPoint};
 use bollard::query_parameters::DownloadFromContainerOptionsBuilder;
 use futures::StreamExt;
 use onward_runner_host::data::{AddedVolumes, is_named_like_a_database};
@@ -57,6 +57,7 @@ impl ContainerDriver {
         &self,
         id: &InstanceId,
         directory: &str,
+        mounts: &[MountPoint],
     ) -> io::Result<Vec<PathBuf>> {
         let Some(added) = AddedVolumes::read(&self.home(id)).filter(|_| self.shared.data.exists()) else {
             return Ok(Vec::new());
@@ -65,7 +66,12 @@ impl ContainerDriver {
         for (name, path) in added.paths.clone() {
             let path = Path::new("/").join(directory).join(path);
             let changed = self.changed_paths(id).await?;
-            let has_entries = changed.iter().any(|it| Path::new(it).parent() == Some(&path));
+            // The runtime does not list changes in the anonymous volume that it creates for an image's `VOLUME`.
+            let is_anonymous_volume = mounts.iter().any(|mount| {
+                mount.name.is_some() && mount.destination.as_deref().map(Path::new) == Some(&path)
+            });
+            let has_entries =
+                is_anonymous_volume || changed.iter().any(|it| Path::new(it).parent() == Some(&path));
             if !has_entries && !changed.iter().any(|it| Path::new(it) == path) {
                 continue;
             }

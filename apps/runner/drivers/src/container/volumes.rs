@@ -44,6 +44,35 @@ impl Bind {
     }
 }
 
+/// The name of the volume that a service gets for a `VOLUME` of its image.
+fn implicit_name(service: &str, path: &str) -> String {
+    format!("{service}.{}", path.replace('/', "+"))
+}
+
+/// Moves a service's implicit volume to the volume that is now declared at its path, unless that has files of its own.
+fn adopt(implicit: &Path, volume: &Path) -> io::Result<()> {
+    let is_directory = |path: &Path| fs::symlink_metadata(path).is_ok_and(|it| it.is_dir());
+    // Under this name, an interrupted move continues although the volume is no longer empty.
+    let moving = implicit.with_added_extension("moving");
+    if implicit != volume && is_directory(implicit) {
+        if fs::symlink_metadata(volume).is_err() {
+            return fs::rename(implicit, volume);
+        }
+        if is_directory(volume) && fs::read_dir(volume)?.next().is_none() {
+            fs::rename(implicit, &moving)?;
+        }
+    }
+    if !is_directory(&moving) || !is_directory(volume) {
+        return Ok(());
+    }
+    // Another service may have the directory mounted, so it cannot be replaced.
+    for entry in fs::read_dir(&moving)? {
+        let entry = entry?;
+        fs::rename(entry.path(), volume.join(entry.file_name()))?;
+    }
+    fs::remove_dir(moving)
+}
+
 /// The name of each volume, and whether it is read-only.
 fn by_path(order: &Contained, config: &ImageConfig) -> BTreeMap<String, (String, bool)> {
     let options = &order.container.options;
@@ -57,10 +86,7 @@ fn by_path(order: &Contained, config: &ImageConfig) -> BTreeMap<String, (String,
     {
         let is_free = |path: &&str| !options.mounts.contains_key(*path) && !options.tmpfs.contains_key(*path);
         for path in declared::volumes(config).filter(is_free) {
-            all.insert(
-                path.to_owned(),
-                (format!("{}.{}", service.name, path.replace('/', "+")), false),
-            );
+            all.insert(path.to_owned(), (implicit_name(&service.name, path), false));
         }
     }
     let home = Path::new("/").join(config.working_dir.as_deref().unwrap_or_default());
@@ -117,6 +143,12 @@ impl ContainerDriver {
         let mut binds = Vec::new();
         for (path, (name, is_read_only)) in by_path(order, config) {
             let volume = data.join(&name);
+            if let Some(service) = &order.setup.service {
+                let implicit = data.join(implicit_name(&service.name, &path));
+                let _alone = self.shared.filling.lock().await;
+                adopt(&implicit, &volume)
+                    .map_err(DriverError::io(format!("cannot rename {}", implicit.display())))?;
+            }
             if fs::symlink_metadata(&volume).is_err() {
                 let _alone = self.shared.filling.lock().await;
                 if !volume.exists() {
