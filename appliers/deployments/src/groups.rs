@@ -56,6 +56,7 @@ pub(crate) struct Group {
     /// The node with its data. No service runs anywhere else.
     pub(crate) home: Option<NodeId>,
     pub(crate) holds_services: bool,
+    pub(crate) is_restoring: bool,
     pub(crate) is_rolling_out: bool,
     pub(crate) backup: Backup,
 }
@@ -65,9 +66,11 @@ impl Group {
         let Some(name) = spec.service.as_ref().map(|service| service.group.clone()) else {
             return Ok(None);
         };
+        let backups = data::backups(view, &name)?;
         Ok(Some(Group {
             home: data::get(view, &name)?.map(|data| data.node),
-            holds_services: data::backups(view, &name)?.holds_app(),
+            holds_services: backups.holds_app(),
+            is_restoring: backups.restoring.is_some(),
             is_rolling_out: instances::serving(view, &name)?.is_some_and(|it| it.rollout.is_some()),
             backup: apps::get(view, &name)?
                 .map(|row| row.spec.backup)

@@ -1,9 +1,11 @@
 //! Runs commands in the environment of an app: for users, jobs, releases, backups and health checks.
 
-use crate::AssignedRelease;
+use crate::assignment::CatalogEntry;
+use crate::disk_guard::stop_when;
 use crate::environment::Environment;
 use crate::failure::Failure;
 use crate::programs::Programs;
+use crate::{AssignedRelease, Link};
 use onward_node::{AppCommand, CallError, CommandEvent, RunningCommand, Within};
 use onward_runner_drivers::{DriverError, Exec, ExecTarget, InstanceId, Program, Registry, Status};
 use onward_runner_host::logs::{LOG_BYTES_MAX, Marking, rotate, with_output};
@@ -23,12 +25,23 @@ const LOOK_BYTES: u64 = 1 << 20;
 /// How long the command before a release may run. Until it exits, the app cannot be deployed.
 const BEFORE_TIME: Duration = Duration::from_secs(3600);
 
+const RESTORE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
 /// The exit status after SIGKILL.
 const KILLED: i32 = 137;
 
 /// The command line that runs shell text.
 pub(crate) fn shell(text: &str) -> Vec<String> {
     ["/bin/sh", "-c", text].map(str::to_owned).to_vec()
+}
+
+/// Resolves when a move or a restore takes an app's data. Replicas are stopped for that, but they do not include one-off commands.
+async fn restore_begun(link: Arc<dyn Link>, app: Name) -> String {
+    let is_restoring = |entry: &CatalogEntry| entry.is_restoring && !entry.serves_addon;
+    while !link.assignment().catalog.get(&app).is_some_and(is_restoring) {
+        tokio::time::sleep(RESTORE_CHECK_INTERVAL).await;
+    }
+    "the app's data is being moved or restored".to_owned()
 }
 
 pub(crate) struct Commands {
@@ -45,6 +58,10 @@ impl Commands {
         release: Option<&AssignedRelease>,
     ) -> Result<RunningCommand, CallError> {
         let app = command.app;
+        let data_owner = match (&command.within, release) {
+            (Within::Release(_), Some(assigned)) => Some(assigned.release.spec.data_owner(&app).clone()),
+            _ => None,
+        };
         let (target, user) = match command.within {
             Within::Instance {
                 release,
@@ -101,7 +118,14 @@ impl Commands {
             DriverError::Gone { .. } | DriverError::NoProcess => CallError::permanent(error),
             _ => CallError::transient(error),
         })?;
-        Ok(self.environment.writers.command(&app, running))
+        let running = self.environment.writers.command(&app, running);
+        Ok(match data_owner {
+            Some(owner) => stop_when(
+                running,
+                Box::pin(restore_begun(self.environment.link.clone(), owner)),
+            ),
+            None => running,
+        })
     }
 
     /// A private copy of what a new instance of a release would have.

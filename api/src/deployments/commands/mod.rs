@@ -10,14 +10,14 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
-use crate::server::problem::{HEADER_INVALID, NOT_FOUND, Problem, QUERY_INVALID};
+use crate::server::problem::{Coded, HEADER_INVALID, NOT_FOUND, Problem, QUERY_INVALID};
 use crate::server::request::{Fresh, Params, Path};
 use crate::wire::commands::{FromCommand, ToCommand};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
 use onward_node::Within;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, Ordinal};
-use onward_statemachine::deployments::{data, releases};
+use onward_statemachine::deployments::{addons, data, releases};
 use onward_statemachine::{Fault, NodeId, View};
 
 query! {
@@ -110,12 +110,19 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     };
     let find = |view: &onward_access::AuthorizedView<'_>| {
         let known = apps::get(view, &name)?.is_some();
-        Ok((known, find(view, &name, &which)?))
+        Ok((
+            known,
+            data_problem(view, &name, &which)?,
+            find(view, &name, &which)?,
+        ))
     };
     let seen = app.read(Fresh::default(), find).await?;
-    let (known, found) = seen.value;
+    let (known, problem, found) = seen.value;
     if !known {
         return Err(missing(&name).at(seen.revision));
+    }
+    if let Some(problem) = problem {
+        return Err(problem.at(seen.revision));
     }
     let found = found.ok_or_else(|| NOT_FOUND.because(nothing(&name, &which)).at(seen.revision))?;
     let here = app.dependencies.cluster.status().node;
@@ -132,6 +139,26 @@ async fn exec(app: App, Path(name): Path<String>, Params(which): Params<Where>, 
     }))
 }
 
+/// Why a new instance would write to another directory than the one that the app continues with.
+fn data_problem(view: &dyn View, app: &Name, which: &Where) -> Result<Option<Problem>, Fault> {
+    // The CLI runs the hooks of add-ons this way, also as a part of restores.
+    if which.new != Some(true) || addons::served_by(view, app)?.is_some() {
+        return Ok(None);
+    }
+    let owner = apps::data_owner(view, app)?;
+    if data::backups(view, &owner)?.restoring.is_some() {
+        let refusal = data::Refusal::Restoring { app: owner };
+        return Ok(Some(refusal.code().because(refusal.to_string())));
+    }
+    Ok(match (data::get(view, &owner)?, which.node) {
+        (Some(data), Some(node)) if data.node != NodeId(node) => Some(QUERY_INVALID.because(format!(
+            "the data of app `{owner}` is on node {}, so the command cannot run on node {node}",
+            data.node
+        ))),
+        _ => None,
+    })
+}
+
 fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<ExecTarget>, Fault> {
     let serving = instances::serving(view, app)?.unwrap_or_default();
     let active = serving.web().next_back().or(serving.active.last());
@@ -145,11 +172,7 @@ fn find(view: &dyn View, app: &Name, which: &Where) -> Result<Option<ExecTarget>
             Some(release) => releases::get(view, app, release)?.map(|_| release),
             None => newest()?,
         };
-        let data = data::get(
-            view,
-            &onward_statemachine::deployments::apps::data_owner(view, app)?,
-        )?
-        .map(|data| data.node);
+        let data = data::get(view, &apps::data_owner(view, app)?)?.map(|data| data.node);
         let node = which
             .node
             .map(NodeId)

@@ -8,8 +8,14 @@ use onward_statemachine::deployments::jobs;
 use onward_statemachine::{Command, NodeId};
 
 pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
+    // Restored data is on trial until a replica is healthy, and a revert would delete what a task has written.
+    let is_restoring =
+        app.backups.restoring.is_some() || app.group.as_ref().is_some_and(|group| group.is_restoring);
+    if !app.running || is_restoring {
+        return;
+    }
     let now = planner.observed.now;
-    for backlog in app.backlogs.iter().filter(|_| app.running) {
+    for backlog in &app.backlogs {
         let due = Vec::from_iter(
             backlog
                 .next

@@ -8,7 +8,7 @@ mod kernel;
 mod survey;
 mod writers;
 
-pub(crate) use writers::{Writer, Writers};
+pub(crate) use writers::{Writer, Writers, stop_when};
 
 use crate::failure::show_error;
 use crate::{Assignment, Link, Report, Settings, TeamPolicy};

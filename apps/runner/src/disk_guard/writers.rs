@@ -92,14 +92,8 @@ impl Writers {
 
     /// Lets the guard end an app's command.
     pub(crate) fn command(&self, app: &Name, command: RunningCommand) -> RunningCommand {
-        RunningCommand {
-            input: command.input,
-            output: Box::new(GuardedOutput {
-                inner: Some(command.output),
-                watch: self.watch(Writer::App(app.clone())),
-                has_ended: false,
-            }),
-        }
+        let mut watch = self.watch(Writer::App(app.clone()));
+        stop_when(command, Box::pin(async move { watch.stopped().await }))
     }
 
     pub(crate) fn check_replica(&self, app: &Name) -> Result<(), Failure> {
@@ -122,10 +116,22 @@ fn refusal(block: &Block) -> String {
     format!("not started, because {}", block.reason)
 }
 
+/// Ends a command when `stopped` resolves with the reason.
+pub(crate) fn stop_when(command: RunningCommand, stopped: BoxFuture<'static, String>) -> RunningCommand {
+    RunningCommand {
+        input: command.input,
+        output: Box::new(GuardedOutput {
+            inner: Some(command.output),
+            stopped,
+            has_ended: false,
+        }),
+    }
+}
+
 struct GuardedOutput {
     /// Dropping it ends the command.
     inner: Option<Box<dyn CommandOutput>>,
-    watch: Watch,
+    stopped: BoxFuture<'static, String>,
     has_ended: bool,
 }
 
@@ -138,7 +144,7 @@ impl CommandOutput for GuardedOutput {
             };
             let reason = tokio::select! {
                 event = inner.next() => return event,
-                reason = self.watch.stopped() => reason,
+                reason = &mut self.stopped => reason,
             };
             self.inner = None;
             Some(CommandEvent::Errors(
