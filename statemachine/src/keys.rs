@@ -367,6 +367,8 @@ pub const BACKUP_PACKS: u8 = 0x9b;
 pub const WAL_BATCHES: u8 = 0x9c;
 /// The members and keys of replicated add-ons, by (app, kind).
 pub const ADDON_REPLICATION: u8 = 0x9d;
+/// The sign-in rules of deleted apps whose data remains, by app.
+pub const RETAINED_AUTH: u8 = 0x9e;
 
 /// Restores and forced activations, by revision.
 pub const RECOVERIES: u8 = 0xa8;

@@ -293,7 +293,7 @@ fn an_app_outside_a_group_mounts_a_file_and_keeps_its_files_in_an_added_volume()
             ("onward.yaml", manifest),
             (
                 "Dockerfile",
-                "FROM base\nSTOPSIGNAL SIGKILL\nCMD httpd -f -p $PORT -h /www\n",
+                "FROM base\nVOLUME /www/state\nSTOPSIGNAL SIGKILL\nCMD httpd -f -p $PORT -h /www\n",
             ),
             ("title", "one"),
         ],
@@ -307,10 +307,11 @@ fn an_app_outside_a_group_mounts_a_file_and_keeps_its_files_in_an_added_volume()
         "--",
         "sh",
         "-c",
-        "busybox mkdir /www/uploads && echo mine >/www/uploads/file",
+        "busybox mkdir /www/uploads && echo mine >/www/uploads/file && echo rows >/www/state/file",
     ]);
-    project.ok("app set site --volume uploads=/www/uploads --no-deploy");
+    project.ok("app set site --volume uploads=/www/uploads --volume state=/www/state --no-deploy");
     project.ok("deploy site");
+    assert_eq!(page(&cluster, "site", "state/file"), "rows");
     assert_eq!(page(&cluster, "site", "uploads/file"), "mine");
     assert_eq!(
         project.ok("exec site -- busybox cat /data/uploads/file"),
@@ -318,6 +319,80 @@ fn an_app_outside_a_group_mounts_a_file_and_keeps_its_files_in_an_added_volume()
     );
     project.ok("rollback site");
     assert_eq!(page(&cluster, "site", "uploads/file"), "mine");
+}
+
+#[test]
+#[ignore = "deploys a project twice"]
+fn data_and_routes_follow_a_named_volume_a_new_proxy_and_a_rollback() {
+    let engine = Engine::start();
+    engine.make_base("base");
+    let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
+    let route = "x-onward: {port: 80, routes: [{host: www.apps.onward.internal}]}";
+    let dockerfile = "FROM base\nVOLUME /www\nSTOPSIGNAL SIGKILL\nCMD httpd -f -h /www\n";
+    let first = format!("name: shop\nservices:\n  web: {{build: ., {route}}}\n");
+    let project = Project::new(&cluster, &[("compose.yaml", &first), ("Dockerfile", dockerfile)]);
+    project.ok("compose up");
+    cluster.ok(&["exec", "shop-web", "--", "sh", "-c", "echo rows >/www/file"]);
+
+    let second = format!(
+        "name: shop
+services:
+  web: {{build: ., volumes: ['pages:/www'], x-onward: {{port: 80}}}}
+  proxy: {{image: base, command: httpd -f -p 81 -h /, stop_signal: SIGKILL, depends_on: [web], {}}}
+volumes: {{pages: {{}}}}",
+        route.replace("80", "81")
+    );
+    project.write("compose.yaml", &second);
+    project.ok("compose up");
+    assert_eq!(project.ok("exec shop-web -- busybox cat /www/file"), "rows\n");
+
+    project.ok("rollback shop");
+    assert_eq!(page(&cluster, "www", "file"), "rows");
+}
+
+#[test]
+#[ignore = "deploys a project three times"]
+fn a_rollback_and_a_renamed_service_expose_nothing() {
+    let engine = Engine::start();
+    engine.make_base("base");
+    let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
+    let file = |service: &str, fields: &str| {
+        format!(
+            "name: shop\nservices:\n  {service}: {{image: base, command: httpd -f, stop_signal: SIGKILL, x-onward: {{protocol: http, \
+             port: 80, {fields}}}}}\n"
+        )
+    };
+    let spec = || json(&cluster, "app get shop-web")["spec"].clone();
+    let project = Project::new(
+        &cluster,
+        &[("compose.yaml", &file("web", "auth: {/: {mode: off}}"))],
+    );
+    project.ok("compose up");
+
+    let port = std::net::TcpListener::bind("127.0.0.1:0")
+        .and_then(|it| it.local_addr())
+        .expect("a port")
+        .port();
+    project.write(
+        "compose.yaml",
+        &file(
+            "web",
+            &format!("env: {{VERSION: two}}, ports: [{{listen: {port}}}]"),
+        ),
+    );
+    assert!(project.ok("compose up").contains("keeps its sign-in rules"));
+    assert!(spec()["ports"].to_string().contains(&port.to_string()));
+    project.ok("rollback shop");
+    project.write("compose.yaml", &file("web", ""));
+    project.ok("compose up");
+    assert!(
+        !spec()["ports"].to_string().contains(&port.to_string()),
+        "{}",
+        spec()
+    );
+
+    project.write("compose.yaml", &file("app", ""));
+    project.refused("compose up", "may replace `shop-web`");
 }
 
 #[test]

@@ -1,7 +1,9 @@
 //! The data of apps: backed up, brought back, moved, and started from when their node is lost.
 
 use super::{RUN, Source, alarms, answers, ask, ask_through, declare, home, json, told};
-use crate::support::{Cluster, eventually};
+use crate::support::{Cluster, ONWARD, Process, eventually};
+use std::fs::File;
+use std::process::{Command, Stdio};
 
 fn backups(cluster: &Cluster, app: &str) -> Vec<u64> {
     let all = json(cluster, &format!("app backups {app}"));
@@ -31,7 +33,21 @@ fn data_come_back_move_and_outlive_their_node() {
 
     ask(&cluster, "web/keep/moved");
     let next = cluster.others(home(&cluster, "web"))[0].id;
+    let refusal = cluster.refusal(&["run", "web", "--node", &next.to_string(), "--", "true"]);
+    assert!(refusal.contains("cannot run on node"), "{refusal}");
+    let started = cluster.dir.path().join("started");
+    let command = Command::new(ONWARD)
+        .args(["run", "web", "--", "sh", "-c", "echo started; exec sleep 600"])
+        .env("ONWARD_SERVER", cluster.servers())
+        .stdin(Stdio::null())
+        .stdout(File::create(&started).expect("writable"))
+        .spawn();
+    let mut command = Process::of(command.expect("it starts"));
+    eventually("the command runs", || {
+        started.metadata().is_ok_and(|it| it.len() > 0)
+    });
     told(&cluster, &format!("app move web {next}"));
+    assert_eq!(command.ended().code(), Some(143));
     answers(&cluster, "web/kept", "moved");
     assert_eq!(home(&cluster, "web"), next);
 
@@ -244,5 +260,28 @@ fn backups_on_an_agent_share_their_data_and_give_back_one_file() {
             "app download web --file {}/web.tar.gz",
             cluster.dir.path().display()
         ),
+    );
+}
+
+#[test]
+fn a_stopped_app_keeps_its_backups_while_its_server_is_down() {
+    let cluster = Cluster::start(3);
+    declare(&cluster, "web", &[RUN]);
+    Source::new().deploy(&cluster, "web");
+    ask(&cluster, "web/keep/only");
+    let last = home(&cluster, "web");
+    told(&cluster, "app backup web");
+    told(&cluster, "app stop web --yes");
+    cluster.kill(last);
+    eventually("the server's report has expired", || {
+        let status = cluster.cli(&["cluster", "status", "-o", "json"]);
+        let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
+        let mut members = status["members"].as_array().into_iter().flatten();
+        members.any(|it| it["id"] == last && it["feature_level_max"].is_null())
+    });
+    assert!(
+        cluster
+            .refusal(&["app", "delete", "web", "--yes"])
+            .contains("--delete-last-copy")
     );
 }

@@ -4,6 +4,7 @@ use super::routes::{check_stale, shown};
 use super::{Draft, Manifest, draft, prepare, tried};
 use crate::convert::ConvertFrom;
 use crate::deployments::apps::repository_manifest;
+use crate::server::access::Kind;
 use crate::server::answer::ReadResult;
 use crate::server::app::App;
 use crate::server::names::stored_name;
@@ -38,6 +39,7 @@ async fn merged(
             .ok_or_else(|| Invalid::new("objects[0]", "expected an app with `services`"))?
             .to_owned(),
     );
+    let dropped = dropped_with_auth(app, &group, &objects).await?;
     let (mut files, mut warnings) = (BTreeMap::new(), Vec::new());
     for object in objects.iter_mut().skip(usize::from(is_pushed)) {
         let (Some(name), Some(file)) = (object["name"].as_str(), object["spec"].as_object()) else {
@@ -46,11 +48,23 @@ async fn merged(
         let name = Name(name.to_owned());
         let stored = app
             .read(Fresh::default(), |view| {
-                Ok(apps::get(view, &name)?
-                    .filter(|_| view.may_read(crate::server::access::Kind::App, name.0.as_bytes())))
+                Ok(apps::get(view, &name)?.filter(|_| view.may_read(Kind::App, name.0.as_bytes())))
             })
             .await?
             .value;
+        if let Some((declared, former)) = &dropped
+            && stored
+                .as_ref()
+                .is_none_or(|row| row.spec.auth.is_empty() && !declared.lists(&row.spec))
+            && !file.contains_key("auth")
+            && file.get("protocol").is_some_and(|protocol| protocol == "http")
+        {
+            let reason = format!(
+                "the new service `{name}` has no sign-in rules, but may replace `{former}`, which has; set `x-onward: {{auth: ...}}` \
+                 on it, or `auth: {{}}` to make it public"
+            );
+            return Err(Invalid::new("auth", reason).into());
+        }
         files.insert(name.clone(), object["spec"].to_string());
         if let Some(row) = stored {
             if row.spec.is_group() && row.spec.source.pushed_to().is_some() {
@@ -63,9 +77,7 @@ async fn merged(
                 .into());
             }
             let (spec, overridden) = repository_manifest::merge_generated(&row.spec, file);
-            warnings.extend(overridden.iter().map(|it| {
-                format!("{name}: {it} was changed with `onward app set`, so the file's value is not used")
-            }));
+            warnings.extend(overridden.iter().map(|it| format!("{name}: {it}")));
             object["spec"] = spec;
         }
     }
@@ -82,6 +94,24 @@ async fn merged(
     seen.value.add_secrets(secrets);
     seen.value.plan.warnings.extend(warnings);
     Ok((group, seen))
+}
+
+/// The group's declaration, and a service with sign-in rules that `objects` lack. It may have been renamed, and its data stays with
+/// the group.
+async fn dropped_with_auth(
+    app: &App,
+    group: &Name,
+    objects: &[Value],
+) -> Result<Option<(apps::Spec, Name)>, Problem> {
+    let found = app.read(Fresh::default(), |view| {
+        let row = apps::get(view, group)?.filter(|_| view.may_read(Kind::App, group.0.as_bytes()));
+        let Some(row) = row else { return Ok(None) };
+        let dropped = Member::all(view, group)?.into_iter().find(|member| {
+            !member.row.spec.auth.is_empty() && objects.iter().all(|object| object["name"] != member.app.0)
+        });
+        Ok(dropped.map(|member| (row.spec, member.app)))
+    });
+    Ok(found.await?.value)
 }
 
 /// The plan for a group, and the commands that declare and deploy it. There are none if it already runs as declared.

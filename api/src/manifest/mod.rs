@@ -183,8 +183,8 @@ impl Draft {
         self.command().map(|command| tried(view, command)).transpose()
     }
 
-    /// Warns of the machines that a new address plan gives another index, as far as the caller may see them, and of previews that
-    /// can reach production's data.
+    /// Warns of the machines that a new address plan gives another index, as far as the caller may see them, of apps that
+    /// become public, and of previews that can reach production's data.
     pub(crate) fn add_warnings(&mut self, view: &AuthorizedView<'_>) -> Result<(), Fault> {
         for command in &self.commands {
             self.plan.warnings.extend(manifest::moves(view, command)?);

@@ -127,6 +127,20 @@ impl Cleanup {
 
     async fn remove_preview_data(&self) -> Result<(), CallError> {
         for app in self.store.previews() {
+            // An environment that takes over a preview keeps its data, even before its first deploy.
+            if let Some(assigned) = self.link.assignment().apps.get(&app)
+                && assigned
+                    .declared
+                    .delivery
+                    .parent
+                    .as_ref()
+                    .is_none_or(|parent| parent.branch.is_none())
+            {
+                self.store
+                    .note_preview(&app, false)
+                    .map_err(CallError::transient)?;
+                continue;
+            }
             // A stale assignment may not show that the preview exists again.
             if self.link.assignment().catalog.contains_key(&app)
                 || self.link.confirmed_assignment().await?.catalog.contains_key(&app)

@@ -306,7 +306,6 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     } else {
         Vec::new()
     };
-    let keeps_data = data.is_some() || !addons.is_empty();
     let done = if arguments.delete_last_copy {
         session.client.app_delete_last_copy(&app, expect).await?
     } else {
@@ -327,12 +326,6 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
         let kind = printable(&addon.addon);
         session.output.message(&format!(
             "add-on {kind} and its data remain; to delete them, run `onward addon remove {app} {kind}`"
-        ));
-    }
-    if keeps_data && !spec.auth.is_empty() {
-        session.output.message(&format!(
-            "warning: the sign-in rules were deleted, so a new app named {app} would serve that data to everyone; \
-             declare it with `onward app set --auth` before you deploy it"
         ));
     }
     Ok(())

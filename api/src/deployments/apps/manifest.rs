@@ -18,10 +18,17 @@ fn declared_app(name: Name, spec: apps::Spec) -> App {
     App { name: name.0, spec }
 }
 
-/// The warning for a command that declares previews which inherit from production.
+/// The warning for a command that makes an app public, or declares previews which inherit from production.
 pub(crate) fn warning(view: &dyn View, command: &Command) -> Result<Option<String>, Fault> {
     match command {
-        Command::Apps(apps::Command::Set { name, spec, .. }) => preview_warning(view, name, spec),
+        Command::Apps(apps::Command::Set { name, spec, .. }) => {
+            if spec.auth.is_empty() && apps::get(view, name)?.is_some_and(|row| !row.spec.auth.is_empty()) {
+                return Ok(Some(format!(
+                    "app `{name}` loses its sign-in rules, and becomes public"
+                )));
+            }
+            preview_warning(view, name, spec)
+        }
         _ => Ok(None),
     }
 }

@@ -87,10 +87,7 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
             warnings,
         });
     };
-    // A forgotten field must not make the app public.
-    if !file.contains_key("auth") && last.remove("auth").is_some() && !stored.auth.is_empty() {
-        warnings.push("the app keeps its sign-in rules; to remove them, set `auth: {}`".to_owned());
-    }
+    warnings.extend(keep_auth(stored, &mut last, &file));
     let mut fields = fields_of(&Spec::convert_from(stored.clone()));
     merge_fields(&mut fields, &last, &file, "");
     // Without it, no later push would be read.
@@ -110,7 +107,13 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
     })
 }
 
-/// Merges a complete `spec` that was generated from a Compose file. Also returns the variables and counts that override the file.
+/// A forgotten field must not make the app public. Returns a warning if the file has lost its rules.
+fn keep_auth(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<String> {
+    let is_forgotten = !file.contains_key("auth") && last.remove("auth").is_some() && !stored.auth.is_empty();
+    is_forgotten.then(|| "the app keeps its sign-in rules; to remove them, set `auth: {}`".to_owned())
+}
+
+/// Merges a complete `spec` that was generated from a Compose file. Also returns warnings about settings that override the file.
 pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec<String>) {
     let mut fields = fields_of(&Spec::convert_from(stored.clone()));
     let mut last = last_applied(stored);
@@ -123,6 +126,7 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
                 .filter(|(name, _)| file.contains_key(name)),
         );
     }
+    let kept_auth = keep_auth(stored, &mut last, file);
     fields.retain(|name, _| !SOURCES.contains(&name.as_str()));
     merge_fields(&mut fields, &last, file, "");
     let mut overridden = Vec::new();
@@ -138,7 +142,11 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
     if count(&fields, "", "replicas") != count(file, "", "replicas") {
         overridden.push("`replicas`".to_owned());
     }
-    (fields.into(), overridden)
+    let warn = |it| format!("{it} was changed with `onward app set`, so the file's value is not used");
+    (
+        fields.into(),
+        overridden.into_iter().map(warn).chain(kept_auth).collect(),
+    )
 }
 
 /// One line for each field that differs.
@@ -435,6 +443,10 @@ mod tests {
         assert_eq!(merged.spec.auth, protected.auth);
         assert!(merged.warnings.concat().contains("keeps its sign-in rules"));
         assert!(push(&protected, "{auth: {}}").auth.is_empty());
+
+        let (merged, warnings) = merge_generated(&protected, &Fields::new());
+        assert_eq!(merged["auth"]["/"]["mode"], "hard");
+        assert!(warnings.concat().contains("keeps its sign-in rules"));
     }
 
     #[test]

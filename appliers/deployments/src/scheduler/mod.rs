@@ -74,6 +74,7 @@ fn updated_agenda(
     if !Arc::ptr_eq(&old.nodes, &new.nodes)
         || nodes(before) != nodes(now)
         || before.unresponsive != now.unresponsive
+        || before.unheard != now.unheard
         || before.observers != now.observers
         || old.feature_level != new.feature_level
     {
@@ -132,6 +133,12 @@ impl Scheduler {
                 .into_iter()
                 .flat_map(|(_, fork)| fork.former_members.into_keys())
                 .filter(|node| !contacts.contains_key(node))
+                .collect(),
+            unheard: pass
+                .status
+                .servers()
+                .filter(|it| it.matched.is_none())
+                .map(|it| it.id)
                 .collect(),
             unresponsive: BTreeSet::clone(&self.unresponsive.get()),
             spares_servers: self.config.get().run_on_servers == Some(false)

@@ -33,6 +33,8 @@ pub(super) struct Observed {
     pub(super) abandoned: BTreeSet<NodeId>,
     /// The servers and the agents that are not lost, and how long they have been out of contact with the leader, in ms.
     pub(super) contacts: BTreeMap<NodeId, u64>,
+    /// The servers that have not responded to this leader yet. They count as in contact for a while, but not as having returned.
+    pub(super) unheard: BTreeSet<NodeId>,
     /// Agents that have missed heartbeats. They get no new work, although their apps are not replaced yet.
     pub(super) unresponsive: BTreeSet<NodeId>,
     /// Whether apps are to run only on agents.
@@ -228,12 +230,14 @@ impl Planner<'_> {
             });
         }
         if let Some(data) = &app.data {
+            let is_away =
+                |node| lost(node) || (data.waiting_since.is_some() && observed.unheard.contains(&node));
             let stands = match (&app.rollout, app.serving.active.as_slice()) {
                 (Some((_, rollout)), _) => rollout.step != Step::Draining,
                 (None, []) => app.serving.release.is_some(),
-                (None, copies) => copies.iter().all(|active| lost(active.node)),
+                (None, copies) => copies.iter().all(|active| is_away(active.node)),
             };
-            let waits = stands && lost(data.node);
+            let waits = stands && is_away(data.node);
             if waits != data.waiting_since.is_some() {
                 self.push(
                     name,

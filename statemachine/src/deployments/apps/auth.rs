@@ -2,14 +2,21 @@
 
 use super::container::refuse;
 use super::validate::check_route;
-use super::{Protocol, ROUTES_MAX, Refusal, Route, Spec};
+use super::{Name, Protocol, ROUTES_MAX, Refusal, Route, Spec};
+use crate::core::{Fault, Table, Txn, View};
+use crate::deployments::{addons, data};
+use crate::keys;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The feature level from which an app can have `auth` and `login_secret`.
 pub const AUTH_FEATURE_LEVEL: u32 = 11;
 /// The maximum size of all `allow` lists of an app. The groups that they name must fit into a cookie.
 const ALLOW_BYTES_MAX: usize = 8192;
+
+/// The rules of deleted apps. A new app of the same name continues with the old one's data, so it must not start out public.
+pub(super) const RETAINED: Table<Name, Vec<(Route, Auth)>> = Table::new(keys::RETAINED_AUTH, "retained auth");
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum AuthMode {
@@ -36,6 +43,34 @@ pub fn is_attribute(text: &str) -> bool {
             !name.is_empty() && name.contains('@') == (kind == "email") && name == name.to_ascii_lowercase()
         }
         _ => false,
+    }
+}
+
+fn has_data(view: &dyn View, app: &Name, spec: &Spec) -> Result<bool, Fault> {
+    Ok(data::get(view, spec.data_owner(app))?.is_some() || !addons::of_app(view, app)?.is_empty())
+}
+
+/// Retains the rules of an app that is being deleted, if its data remains.
+pub(super) fn retain(txn: &mut Txn<'_>, app: &Name, spec: &Spec) -> Result<(), Fault> {
+    if system::gate(txn)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
+        && !spec.auth.is_empty()
+        && spec.delivery.parent.is_none()
+        && has_data(txn, app, spec)?
+    {
+        RETAINED.put(txn, app, &Vec::from_iter(spec.auth.clone()));
+    }
+    Ok(())
+}
+
+/// The rules of the deleted app whose data a new app would continue with.
+pub(super) fn retained(
+    view: &dyn View,
+    app: &Name,
+    spec: &Spec,
+) -> Result<Option<BTreeMap<Route, Auth>>, Fault> {
+    match RETAINED.get(view, app)? {
+        Some(rules) if has_data(view, app, spec)? => Ok(Some(BTreeMap::from_iter(rules))),
+        _ => Ok(None),
     }
 }
 

@@ -2,7 +2,7 @@ use super::hosts::Hosts;
 use super::types::*;
 use super::validate::check_spec;
 use super::{
-    Event, Parent, Refusal, claims, enforces_isolation, environment_name, family, groups, query,
+    Event, Parent, Refusal, auth, claims, enforces_isolation, environment_name, family, groups, query,
     resolve_previews,
 };
 use crate::access::{self, Kind, Needs, Objects, Verb};
@@ -149,10 +149,8 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 });
             }
             addons::check_deletable(view, name)?;
-            // A preview's data goes with it, and the removal of an add-on has already named its data.
             if matches!(command, Command::Delete { .. })
-                && app.spec.delivery.parent.is_none()
-                && addons::served_by(view, name)?.is_none()
+                && deletion_keeps_data(view, name, &app)?
                 && data::exists_only_in_backups(view, name)?
             {
                 return refuse(Refusal::LastCopy { app: name.clone() });
@@ -176,6 +174,11 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
     }
 }
 
+/// A preview's data goes with it, and the removal of an add-on has already named its data.
+pub fn deletion_keeps_data(view: &dyn View, name: &Name, app: &App) -> Result<bool, Fault> {
+    Ok(app.spec.delivery.parent.is_none() && addons::served_by(view, name)?.is_none())
+}
+
 fn decide_set(
     view: &dyn View,
     ctx: &Context,
@@ -193,6 +196,14 @@ fn decide_set(
     spec.approved_hosts = stored.map(|it| it.approved_hosts.clone()).unwrap_or_default();
     if spec.repository_manifest.is_none() {
         spec.repository_manifest = stored.and_then(|it| it.repository_manifest.clone());
+    }
+    if before.is_none()
+        && spec.auth.is_empty()
+        && spec.protocol != Protocol::Tcp
+        && spec.has_replicas()
+        && let Some(rules) = auth::retained(view, name, &spec)?
+    {
+        spec.auth = rules;
     }
     let hosts = Hosts::read(view)?;
     let grants = access::grants_of_actor(view, ctx)?;

@@ -1,3 +1,4 @@
+use super::auth;
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Txn};
 use crate::deployments::references::{self, of_declaration};
@@ -40,6 +41,8 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Set { name, spec } => set(txn, ctx, name, spec),
         Event::Deleted { name } => {
             release_routes(txn, name)?;
+            let spec = APPS.expect(txn, name)?.spec;
+            auth::retain(txn, name, &spec)?;
             change(txn, ctx, name, |app| {
                 app.deleting = true;
                 app.running = false;
@@ -61,6 +64,8 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
     update_references(txn, before.as_ref(), Some(spec))?;
     if before.is_some() {
         release_routes(txn, name)?;
+    } else if auth::RETAINED.get(txn, name)?.is_some() {
+        auth::RETAINED.delete(txn, name);
     }
     for route in &spec.routes {
         ROUTES.put(txn, &(route.host.clone(), route.path.clone()), name);

@@ -6,6 +6,7 @@ use super::hosts::Hosts;
 use super::{App, Event, Name, Spec, enforces_isolation, environment_name, preview_name, query};
 use crate::access::Grants;
 use crate::core::{Fault, Stop, View};
+use crate::deployments::data;
 use crate::log::system;
 use std::collections::BTreeMap;
 
@@ -154,7 +155,36 @@ fn declare(
         if !may_take {
             return refuse(Refusal::NameTaken { app: name.clone() });
         }
+        if was.is_none()
+            && !before.spec.auth.is_empty()
+            && spec.auth.is_empty()
+            && system::gate(view)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
+        {
+            return refuse(Refusal::Member {
+                app: name.clone(),
+                reason: format!(
+                    "it would lose its sign-in rules as an environment; give its parent rules, or run `onward app set {name} \
+                     --unset auth`"
+                ),
+            });
+        }
         spec.paused = before.spec.paused;
+    } else if super::auth::retained(view, name, &spec)?.is_some() {
+        // Its rules come from its parent, so it cannot inherit those of the deleted app.
+        let is_preview = spec
+            .delivery
+            .parent
+            .as_ref()
+            .is_some_and(|parent| parent.branch.is_some());
+        if is_preview || spec.auth.is_empty() {
+            return refuse(Refusal::Member {
+                app: name.clone(),
+                reason: format!(
+                    "a deleted app of this name has left data that required sign-in; use another name, or delete the data \
+                     (see `onward app data list {name}`)"
+                ),
+            });
+        }
     }
     let stored = before.as_ref().map(|row| &row.spec);
     if enforces_isolation(view)? {

@@ -1,8 +1,8 @@
 //! Apps: the declaration of an application: its source, how it is built and run, its environment, routes and health
 //! check, and whether it should run at all.
 //!
-//! Owns the `apps` and `routes` tables. A declaration changes nothing that runs: a [rollout](super::instances) takes a
-//! copy of it, so that what runs, what is declared and what ran before can differ and each be shown. Never holds
+//! Owns the `apps`, `routes` and `retained auth` tables. A declaration changes nothing that runs: a [rollout](super::instances)
+//! takes a copy of it, so that what runs, what is declared and what ran before can differ and each be shown. Never holds
 //! secrets of a repository: a URL with credentials in it is refused.
 //!
 //! A route (host and path prefix) belongs to one app at a time, from the moment that it is declared. A deleted app
@@ -44,7 +44,7 @@ pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, is_attribute};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
-pub use command::{Command, decide};
+pub use command::{Command, decide, deletion_keeps_data};
 pub use container::{Container, Instruction, TARGET, at as image_at, digest, digest_of};
 pub use delivery::{
     BRANCH, Delivery, Environment, Forge, Parent, Previews, Push, automatic_previews, environment_name,

@@ -393,6 +393,7 @@ pub(crate) const TABLES: Tables = &[
     &APPS,
     &ROUTES,
     &super::indexes::USES,
+    &super::auth::RETAINED,
     &crate::deployments::references::REFERENCES,
     &crate::deployments::CHANGED,
 ];

@@ -7,7 +7,23 @@ use crate::deployments::apps::{self, App, Name, Spec};
 use crate::deployments::{builds, releases};
 use crate::{Command as AnyCommand, secrets};
 use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
+
+/// The fields of a service's manifest that take effect without a deploy.
+const LIVE_FIELDS: [&str; 11] = [
+    "auth",
+    "backup",
+    "every_node",
+    "hung_after_s",
+    "log_requests",
+    "placement",
+    "ports",
+    "publish_at",
+    "replicas",
+    "route_options",
+    "single",
+];
 
 /// Why a rollout in a group cannot continue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -265,8 +281,13 @@ fn set_running(member: &Member, is_running: bool) -> AnyCommand {
 
 /// What a command on a group means for its services. `None` if it is not about a group.
 pub(crate) fn follow_ups(view: &dyn View, command: &AnyCommand) -> Result<Option<Vec<AnyCommand>>, Fault> {
-    use apps::Command::{Delete, Start, Stop};
-    let (AnyCommand::Apps(Delete { name: app, .. } | Start { name: app, .. } | Stop { name: app, .. })
+    use apps::Command::{Delete, DeleteLastCopy, Start, Stop};
+    let (AnyCommand::Apps(
+        Delete { name: app, .. }
+        | DeleteLastCopy { name: app, .. }
+        | Start { name: app, .. }
+        | Stop { name: app, .. },
+    )
     | AnyCommand::Instances(
         Command::Deploy { app, .. }
         | Command::Release { app, .. }
@@ -288,10 +309,12 @@ pub(crate) fn follow_ups(view: &dyn View, command: &AnyCommand) -> Result<Option
     for member in &members {
         let app = member.app.clone();
         match command {
-            AnyCommand::Apps(Delete { .. }) => commands.push(AnyCommand::Apps(Delete {
-                name: app,
-                expect: None,
-            })),
+            AnyCommand::Apps(Delete { .. } | DeleteLastCopy { .. }) => {
+                commands.push(AnyCommand::Apps(Delete {
+                    name: app,
+                    expect: None,
+                }));
+            }
             AnyCommand::Apps(other) => commands.push(set_running(member, matches!(other, Start { .. }))),
             AnyCommand::Instances(Command::Cancel { .. }) => {
                 commands.push(AnyCommand::Instances(Command::Cancel { app }));
@@ -345,6 +368,38 @@ fn deploy(view: &dyn View, member: &Member, is_rebuild: bool) -> Result<Option<C
     })
 }
 
+/// The file from which the next merge tells manual changes apart. A rollback restores the values of the release's file, but keeps
+/// the latest one's values of the fields that need no deploy.
+fn merge_base(released: &Spec, declared: &Spec) -> Option<String> {
+    let parse =
+        |spec: &Spec| serde_json::from_str::<Map<String, Value>>(spec.repository_manifest.as_deref()?).ok();
+    let (Some(mut base), Some(mut latest)) = (parse(released), parse(declared)) else {
+        return released.repository_manifest.clone();
+    };
+    for field in LIVE_FIELDS {
+        base.remove(field);
+        base.extend(latest.remove_entry(field));
+    }
+    Some(Value::Object(base).to_string())
+}
+
+/// Frees the routes and UDP ports of a service that a rollback returns to the `others`. Even a stopped service owns them.
+fn yield_routes<'a>(member: &Member, others: impl Iterator<Item = &'a Spec>) -> Option<AnyCommand> {
+    let mut spec = Box::new(member.row.spec.clone());
+    for other in others {
+        spec.routes.retain(|route| !other.routes.contains(route));
+        let ports = &mut spec.container.options.udp_ports;
+        ports.retain(|port, _| !other.container.options.udp_ports.contains_key(port));
+    }
+    (*spec != member.row.spec).then(|| {
+        AnyCommand::Apps(apps::Command::Set {
+            name: member.app.clone(),
+            spec,
+            expect: None,
+        })
+    })
+}
+
 fn roll_back(
     view: &dyn View,
     (group, declared): (&Name, &Spec),
@@ -365,8 +420,7 @@ fn roll_back(
                 .with_later_volumes(declared, |_| true)
                 .to_declaration(declared),
         );
-        // The next merge must not take the restored values for manual changes.
-        spec.repository_manifest.clone_from(&released.repository_manifest);
+        spec.repository_manifest = merge_base(released, declared);
         AnyCommand::Apps(apps::Command::Set {
             name: name.clone(),
             spec,
@@ -374,11 +428,31 @@ fn roll_back(
         })
     };
     let mut commands = Vec::from_iter(target.as_ref().map(|it| restore(group, &it.spec, declared)));
+    let recorded = members
+        .iter()
+        .map(|member| recorded_release(view, target.as_ref(), member))
+        .collect::<Result<Vec<_>, _>>()?;
     for member in members {
-        let recorded = recorded_release(view, target.as_ref(), member)?;
+        let others = members
+            .iter()
+            .zip(&recorded)
+            .filter(|(other, _)| other.app != member.app);
+        let others = others.filter_map(|(_, recorded)| recorded.as_ref().map(|(_, spec)| spec));
+        commands.extend(yield_routes(member, others));
+    }
+    for (member, recorded) in members.iter().zip(recorded) {
         commands.push(set_running(member, recorded.is_some()));
         let Some((number, spec)) = recorded else { continue };
-        commands.push(restore(&member.app, &spec, &member.row.spec));
+        let mut declared = member.row.spec.clone();
+        // A route that returns to this service stays behind the sign-in of the service that has it now.
+        if declared.auth.is_empty()
+            && let Some(owner) = members.iter().map(|other| &other.row.spec).find(|other| {
+                !other.auth.is_empty() && other.routes.iter().any(|route| spec.routes.contains(route))
+            })
+        {
+            declared.auth.clone_from(&owner.auth);
+        }
+        commands.push(restore(&member.app, &spec, &declared));
         let app = member.app.clone();
         let has_failed = last_change(view, &app)?.is_some_and(|it| it.step == Step::Failed);
         let is_current = member.serving.release == Some(number);

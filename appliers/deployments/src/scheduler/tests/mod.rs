@@ -375,6 +375,12 @@ fn an_app_runs_where_its_data_are_or_waits() {
     }
     // The app runs elsewhere, and its data are not needed now.
     assert_eq!(planned(with_data(3, false, serving(1)), &observed()), []);
+    // A new leader has not heard from the node yet.
+    let elected = Observed {
+        unheard: [NodeId(2)].into(),
+        ..observed()
+    };
+    assert_eq!(planned(with_data(2, true, serving(2)), &elected), []);
     // The node is back.
     let mut back = assign(2, None);
     back.insert(0, waits(2, false));
