@@ -90,6 +90,12 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
         });
     }
     for (id, addon) in addons::of_app(view, app)? {
+        if !addon.is_removing() && awaits_standbys(view, &id)? {
+            entry.alarms.push(AppAlarm::SingleCopy {
+                app: id.app.clone(),
+                addon: id.kind.clone(),
+            });
+        }
         entry
             .alarms
             .extend(addon.failure.map(|reason| AppAlarm::AddonFailed {
@@ -115,6 +121,18 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     entry.broken_rules = broken_rules(rules, app, row)?;
     entry.shared_names = rules.shared_names(app, &row.spec)?;
     Ok(entry)
+}
+
+/// Whether a database that was replicated runs alone, because its data was replaced.
+fn awaits_standbys(view: &dyn View, id: &addons::Id) -> Result<bool, Fault> {
+    let configuration = addons::configuration(view, id)?;
+    if !configuration.applied.is_replicated() || !configuration.wanted().is_replicated() {
+        return Ok(false);
+    }
+    match addons::replication::get(view, id)?.and_then(|it| it.group) {
+        Some(group) => Ok(!group.is_strict || addons::replication::is_superseded(view, &group)?),
+        None => Ok(true),
+    }
 }
 
 fn broken_rules(rules: &Rules<'_>, app: &Name, row: &App) -> Result<Vec<AppAlarm>, Fault> {

@@ -3,7 +3,7 @@
 use crate::shell::{
     Cell, Details, Result, Session, Table, Tone, commands, duration, exact, examples, moment, printable, size,
 };
-use chrono::{DateTime, Local};
+use chrono::{DateTime, Local, Utc};
 use clap::Args;
 use onward_api_client::client::{Client, JournalFilter, JournalRange};
 use onward_api_client::wire::{Entry, Event, Time, history as wire};
@@ -79,6 +79,9 @@ pub struct Retention {
     /// The approximate maximum size of the event log before compression, such as 512MiB or 10GiB; `none` for no limit
     #[arg(long, value_name = "SIZE", value_parser = bytes)]
     bytes: Option<Limit>,
+    /// Skip the confirmation prompt, which appears on a terminal if the new limits delete events
+    #[arg(short, long)]
+    yes: bool,
 }
 
 /// Arguments of `event compact`.
@@ -111,6 +114,10 @@ fn bytes(text: &str) -> std::result::Result<Limit, String> {
     let (number, unit) = text.split_at(digits);
     let unit = match unit {
         "B" => 1,
+        "kB" | "KB" => 1_000,
+        "MB" => 1_000_000,
+        "GB" => 1_000_000_000,
+        "TB" => 1_000_000_000_000,
         "KiB" => 1 << 10,
         "MiB" => 1 << 20,
         "GiB" => 1 << 30,
@@ -212,6 +219,13 @@ async fn retention(session: &mut Session<'_>, arguments: Retention) -> Result {
         age_ms: arguments.age.unwrap_or(now.age_ms),
         bytes: arguments.bytes.unwrap_or(now.bytes),
     };
+    // Scripts of earlier releases do not pass --yes.
+    if session.output.is_interactive() && exceeds(&state.value, &retention, Utc::now()) {
+        session.output.confirm(
+            "permanently delete the oldest events, which exceed the new limits",
+            arguments.yes,
+        )?;
+    }
     let done = session.client.journal_set_retention(&retention).await?;
     session.output.done(&done, |done| {
         let (age, bytes) = told_limits(&retention);
@@ -220,6 +234,15 @@ async fn retention(session: &mut Session<'_>, arguments: Retention) -> Result {
             done.revision
         )
     })
+}
+
+fn exceeds(state: &wire::JournalState, limits: &wire::Retention, now: DateTime<Utc>) -> bool {
+    let age_ms = state
+        .oldest_at
+        .and_then(|oldest| u64::try_from((now - oldest.0).num_milliseconds()).ok());
+    let is_above =
+        |value: Option<u64>, limit: Limit| value.zip(limit).is_some_and(|(value, limit)| value > limit);
+    is_above(age_ms, limits.age_ms) || is_above(state.bytes, limits.bytes)
 }
 
 fn told_limits(retention: &wire::Retention) -> (String, String) {
@@ -324,5 +347,30 @@ fn shown(value: &Value, chars_max: usize) -> String {
     match text.char_indices().nth(chars_max) {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_limits_that_delete_events_need_confirmation() {
+        let now = Utc::now();
+        let state = wire::JournalState {
+            retention: wire::Retention::default(),
+            oldest: 1,
+            oldest_at: Some(Time(now - chrono::Duration::seconds(60))),
+            bytes: Some(2_000_000_000),
+        };
+        let deletes = |maximum_age, maximum_size| {
+            let limits = wire::Retention {
+                age_ms: age(maximum_age).expect("an age"),
+                bytes: bytes(maximum_size).expect("a size"),
+            };
+            exceeds(&state, &limits, now)
+        };
+        assert!(deletes("1s", "none") && deletes("none", "1GiB"));
+        assert!(!deletes("none", "none") && !deletes("1h", "2GB"));
     }
 }

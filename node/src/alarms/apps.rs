@@ -151,6 +151,13 @@ alarms! {
         }
     }
 
+    /// A replicated database has no standby yet after a restore or an upgrade.
+    SingleCopy { app: Name, addon: String }
+    ("single_copy", "apps", Warning, "addon-replication.md#backups-and-restores") {
+        about(App, app, format!("add-on `{addon}` of app `{app}` has only one copy until its standbys are cloned"))
+            .command("; see ", format!("addon members {app} {addon}"))
+    }
+
     /// A former member of a database may have commits that the database lacks.
     RetiredMember { member: Name, app: Name }
     ("retired_member", "apps", Warning, "addon-replication.md#recover-a-retired-member") {

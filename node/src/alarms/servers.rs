@@ -82,7 +82,7 @@ alarms! {
     /// A certificate file in a server's configuration expires soon, is not valid yet or cannot be reloaded. Critical once the
     /// certificate has expired.
     CertificateFile { file: String, setting: String, problem: String, is_expired: bool }
-    ("certificate_file", "certificates", Varies, "https.md#renewal") {
+    ("certificate_file", "certificates", Varies, "https.md#use-your-own-tls-certificate") {
         about_site(format!("certificate {file} ({setting}): {problem}")).key(setting).critical_if(*is_expired)
     }
 

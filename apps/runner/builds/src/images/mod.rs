@@ -33,6 +33,8 @@ use tokio_util::io::ReaderStream;
 
 /// How long an engine may take to report its first progress.
 const FIRST_WORD: Duration = Duration::from_secs(300);
+const PINNED: &str = "the release is pinned to this digest, so if you have rebuilt the image or copied it with \
+     `docker load`, run `onward deploy` to resolve its tag again";
 const LOGIN: &str = "if the registry is private, store a line https://USER:TOKEN@HOST with `onward secret put NAME` and \
      pass NAME to `onward app set APP --login-secret`, or set `apps.registries_secret` to it for the whole site";
 const HUB: &str = "docker.io";
@@ -196,7 +198,15 @@ impl Images {
                 let image = image_at(name, &digest_of(commit));
                 begin(log).map_err(BuildError::io("cannot write the build log"))?;
                 let _marking = Marking::start(log);
-                self.pull(name, &image, Some(log)).await?;
+                self.pull(name, &image, Some(log))
+                    .await
+                    .map_err(|error| match error {
+                        BuildError::Image { image, reason } => BuildError::Image {
+                            image,
+                            reason: format!("{reason}; {PINNED}"),
+                        },
+                        other => other,
+                    })?;
                 self.find(name, commit).await?.ok_or_else(|| odd(&image))?
             }
         };
