@@ -186,13 +186,16 @@ impl Shell {
     }
 }
 
-/// Runs a tutorial. Continues after a difference in output, so that one run reports all outdated samples.
 fn follow(path: &str) {
     let steps = parse(&fs::read_to_string(path).expect("the tutorial exists"));
+    run_steps(&mut Shell::start(), path, &steps);
+}
+
+/// Continues after a difference in output, so that one run reports all outdated samples.
+fn run_steps(shell: &mut Shell, path: &str, steps: &[Step]) {
     assert!(!steps.is_empty(), "{path} has no commands");
-    let mut shell = Shell::start();
     let mut failures = Vec::new();
-    for step in &steps {
+    for step in steps {
         let (as_expected, output) = shell.run(step);
         let problem = match missing_line(&step.expected, &output) {
             Some(line) => format!("the output lacks the line {line:?}"),
@@ -206,6 +209,31 @@ fn follow(path: &str) {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
+}
+
+#[test]
+fn the_tour_in_the_readme() {
+    let page = fs::read_to_string("README.md").expect("the README exists");
+    let mut steps = parse(&page.replace("/tmp/notes", "~/notes"));
+    let [_make, dev, push, machines, history] = &mut steps[..] else {
+        panic!("the README has other blocks of commands");
+    };
+    dev.mode = Mode::Background;
+    dev.expected = "Press Ctrl-C to stop the cluster.".to_owned();
+    push.expected = "hello\n...https://notes-draft.apps.onward.internal...".to_owned();
+    machines.commands.insert_str(0, "cd ~/checkout\n");
+    machines.expected = "#!ipxe\n10.72.0.3".to_owned();
+    history.expected = "...08Z2PG9...".to_owned();
+
+    let mut shell = Shell::start();
+    std::os::unix::fs::symlink(env!("CARGO_MANIFEST_DIR"), shell.home.path().join("checkout"))
+        .expect("a symlink");
+    assert!(
+        shell.execute(
+            "git config --global user.name Reader; git config --global user.email reader@example.org"
+        )
+    );
+    run_steps(&mut shell, "README.md", &steps[1..]);
 }
 
 #[test]
