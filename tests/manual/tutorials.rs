@@ -226,8 +226,11 @@ fn the_tour_in_the_readme() {
     history.expected = "...08Z2PG9...".to_owned();
 
     let mut shell = Shell::start();
-    std::os::unix::fs::symlink(env!("CARGO_MANIFEST_DIR"), shell.home.path().join("checkout"))
-        .expect("a symlink");
+    std::os::unix::fs::symlink(
+        std::env::current_dir().expect("the checkout"),
+        shell.home.path().join("checkout"),
+    )
+    .expect("a symlink");
     assert!(
         shell.execute(
             "git config --global user.name Reader; git config --global user.email reader@example.org"

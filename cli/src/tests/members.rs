@@ -90,7 +90,7 @@ fn a_node_that_is_added_is_followed_until_it_votes() {
     let looks = AtomicUsize::new(0);
     let server = Server::start(move |request| {
         if request.target.contains("/3/data") {
-            return Some(Answer::json(200, &json!({"apps": []})));
+            return Some(Answer::json(200, &json!({"apps": [], "revision": 7})));
         }
         if request.method == "POST" {
             return Some(Answer::json(
@@ -150,13 +150,16 @@ fn a_node_that_is_added_and_removed_again_does_not_arrive() {
 
 #[test]
 fn a_removal_is_confirmed_and_says_what_is_left() {
-    let (asked, seen) = against(200, json!({"revision": 7}), &["cluster", "remove", "3"]);
+    let no_data = || json!({"apps": [], "revision": 7});
+    let (asked, seen) = against(200, no_data(), &["cluster", "remove", "3"]);
     assert_eq!(asked.code, 2, "{}", asked.error);
     assert!(seen.iter().all(|request| request.method == "GET"));
-    let server = Server::start(|request| {
+    let server = Server::start(move |request| {
         let mut body = cluster_with(true, &Value::Null);
         if request.method == "DELETE" {
             body = json!({"revision": 7});
+        } else if request.target.contains("/3/data") {
+            body = no_data();
         }
         Some(Answer::json(200, &body))
     });
