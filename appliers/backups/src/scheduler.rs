@@ -128,8 +128,8 @@ mod tests {
     async fn retention_spares_the_files_of_manual_backups_and_of_one_that_a_former_leader_is_taking() {
         let (node, dir) = (SingleNode::newest(), tempfile::tempdir().unwrap());
         let cluster = uuid::Uuid::max();
-        let folder = dir.path().join(files_folder(cluster));
-        std::fs::create_dir(&folder).unwrap();
+        let directory = dir.path().join(files_folder(cluster));
+        std::fs::create_dir(&directory).unwrap();
         let [deleted, unfinished, kept] = [1, 2, 3].map(|revision| {
             let name = Name {
                 cluster,
@@ -137,14 +137,14 @@ mod tests {
                 taken_at_ms: 0,
             };
             let digest = revision.to_string().repeat(64);
-            std::fs::write(folder.join(format!("{name}.list")), format!("{digest} 0\n")).unwrap();
-            std::fs::write(folder.join(&digest), "").unwrap();
-            (name, folder.join(digest))
+            std::fs::write(directory.join(format!("{name}.list")), format!("{digest} 0\n")).unwrap();
+            std::fs::write(directory.join(&digest), "").unwrap();
+            (name, directory.join(digest))
         });
-        let manual = folder.join("4".repeat(64));
+        let manual = directory.join("4".repeat(64));
         std::fs::write(&manual, "").unwrap();
         std::fs::write(
-            folder.join("north.backup.list"),
+            directory.join("north.backup.list"),
             format!("{} 0\n", "4".repeat(64)),
         )
         .unwrap();

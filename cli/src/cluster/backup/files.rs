@@ -20,15 +20,15 @@ pub(super) async fn store(
     if files.is_empty() {
         return Ok(missing);
     }
-    let folder = arguments.file.with_file_name(files_folder(header.cluster_id));
-    let made = platform::create_private_directory(&folder);
+    let directory = arguments.file.with_file_name(files_folder(header.cluster_id));
+    let made = platform::create_private_directory(&directory);
     // Earlier releases let others read it.
-    made.and_then(|()| platform::set_mode(&folder, 0o700))
-        .map_err(|error| unwritable(&folder, &error))?;
+    made.and_then(|()| platform::set_mode(&directory, 0o700))
+        .map_err(|error| unwritable(&directory, &error))?;
     let list = list_path(arguments, header, "part.list");
-    write_list(&list, &folder, files).map_err(|error| unwritable(&list, &error))?;
+    write_list(&list, &directory, files).map_err(|error| unwritable(&list, &error))?;
     for (place, (digest, bytes)) in files.iter().enumerate() {
-        let path = folder.join(digest);
+        let path = directory.join(digest);
         if std::fs::metadata(&path).is_ok_and(|found| found.len() == *bytes) {
             continue;
         }
@@ -53,7 +53,7 @@ pub(super) async fn store(
             Err(error) => return Err(error.into()),
         };
         let part = path.with_added_extension("part");
-        let mut file = create(&part, &folder).map_err(|error| unwritable(&part, &error))?;
+        let mut file = create(&part, &directory).map_err(|error| unwritable(&part, &error))?;
         while let Some(piece) = download.next().await? {
             file.write_all(&piece)
                 .map_err(|error| unwritable(&part, &error))?;
@@ -64,26 +64,26 @@ pub(super) async fn store(
     if session.output.animated() {
         session.output.redraw("");
     }
-    let synced = platform::sync_directory(&folder);
-    synced.map_err(|error| unwritable(&folder, &error))?;
+    let synced = platform::sync_directory(&directory);
+    synced.map_err(|error| unwritable(&directory, &error))?;
     Ok(missing)
 }
 
 /// Scheduled backups share the directory, so the servers must be able to read what root writes to it.
-fn create(path: &Path, folder: &Path) -> io::Result<File> {
+fn create(path: &Path, directory: &Path) -> io::Result<File> {
     let file = platform::private_options()
         .create(true)
         .truncate(true)
         .write(true)
         .open(path)?;
-    platform::give_to_owner_of(&file, folder);
+    platform::give_to_owner_of(&file, directory);
     Ok(file)
 }
 
 fn list_path(arguments: &Backup, header: &Header, extension: &str) -> PathBuf {
-    let folder = arguments.file.with_file_name(files_folder(header.cluster_id));
+    let directory = arguments.file.with_file_name(files_folder(header.cluster_id));
     let name = arguments.file.file_name().unwrap_or_default();
-    folder.join(name).with_added_extension(extension)
+    directory.join(name).with_added_extension(extension)
 }
 
 /// Replaces the list of the backup that had this name before.
@@ -96,9 +96,9 @@ pub(super) fn finish(arguments: &Backup, header: &Header) -> Result {
 }
 
 /// The retention of scheduled backups in the same directory deletes all content that no list names.
-fn write_list(path: &Path, folder: &Path, files: &[(String, u64)]) -> io::Result<()> {
+fn write_list(path: &Path, directory: &Path, files: &[(String, u64)]) -> io::Result<()> {
     let lines = String::from_iter(files.iter().map(|(digest, size)| format!("{digest} {size}\n")));
-    let mut file = create(path, folder)?;
+    let mut file = create(path, directory)?;
     file.write_all(lines.as_bytes())?;
     file.sync_all()
 }
