@@ -61,11 +61,9 @@ async fn a_directory_says_whose_it_is() {
     let error = Node::start(config).await.err().expect("the port is taken");
     assert!(matches!(&error, StartError::PortInUse { address } if *address == site.members[0].address));
     assert!(error.to_string().contains(&site.members[0].address));
+    // Another node may take over a directory that has not been used yet.
+    write(&node, "a", "1").await;
     node.shutdown().await;
-    // The last task of the node may still hold the lock.
-    std::fs::File::open(site.config(0).data_dir.join("LOCK"))
-        .and_then(|file| file.lock())
-        .expect("the lock is released");
 
     let mut config = site.config(0);
     config.node_id = Some(NodeId(2));
