@@ -213,6 +213,8 @@ pub const JOIN_TOKEN_ISSUERS: u8 = 0xa4;
 pub const PASSWORD_SETTERS: u8 = 0xa5;
 /// When a token of each name was last revoked.
 pub const TOKEN_REVOCATIONS: u8 = 0xa6;
+/// When the visitors of all apps were last signed out, one row.
+pub const VISITORS_SIGNED_OUT: u8 = 0xa7;
 
 /// Certificates for HTTPS by name.
 pub const CERTIFICATES: u8 = 0x59;

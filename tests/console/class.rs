@@ -134,7 +134,7 @@ fn thirty_teams_follow_one_handout_and_leave_nothing_behind() {
         let listed = admin(&format!("{kind} list -o json"));
         assert!(!listed.contains("group") && !listed.contains("shop"), "{listed}");
     }
-    // The students' sessions belong to them, and have no role left.
+    // The students' sessions and tokens are revoked with their teams.
     let tokens = admin("token list -o json");
     assert!(!tokens.contains("team:") && !tokens.contains("-ci"), "{tokens}");
     let started = Instant::now();

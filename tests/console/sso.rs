@@ -375,4 +375,17 @@ fn a_visitor_signs_in_to_an_app() {
         &browser,
         "/later for ann@north.example in department-of-studies-299\n",
     );
+
+    // Revoking the person ends the sign-in.
+    site.set_groups(&["devs"]);
+    browser.open(&format!("{}/ui/#sso", site.url(0)));
+    pass_provider(&browser, "Live at rev.");
+    opens(1, "/ for ann@north.example");
+    let tokens = ok("token list");
+    let session = tokens.split_whitespace().find(|word| word.starts_with("ann@"));
+    ok(&format!(
+        "token revoke {} --person --yes",
+        session.expect("a session")
+    ));
+    opens(1, "/ for undefined");
 }

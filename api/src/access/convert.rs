@@ -152,6 +152,7 @@ impl ConvertFrom<access::Event> for Event {
             access::Event::InvitationUsed { by, .. } => Event::InvitationUsed { by },
             access::Event::InvitationEnded { .. } => Event::InvitationEnded {},
             access::Event::KeysRenewed => Event::KeysRenewed {},
+            access::Event::VisitorsSignedOut => Event::VisitorsSignedOut {},
             access::Event::TokensUsed { names } => Event::TokensUsed {
                 names: names.into_iter().collect(),
             },

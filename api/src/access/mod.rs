@@ -110,7 +110,8 @@ impl AffectedObjects for Happening {
             Happening::Invited { .. }
             | Happening::InvitationUsed { .. }
             | Happening::InvitationEnded { .. }
-            | Happening::KeysRenewed => {}
+            | Happening::KeysRenewed
+            | Happening::VisitorsSignedOut => {}
         }
     }
 }

@@ -83,7 +83,7 @@ pub struct Revoke {
     /// Also revoke the tokens that this token created, directly or through other tokens
     #[arg(long)]
     descendants: bool,
-    /// Also revoke all sessions of the same person, and all tokens that stem from them; sign-ins to apps are not ended
+    /// Also revoke all sessions of the same person, and all tokens that stem from them; all visitors of apps must sign in again
     #[arg(long, conflicts_with = "descendants")]
     person: bool,
     /// Skip the confirmation prompt
@@ -252,12 +252,6 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         }
         lines.join("\n")
     })?;
-    if person {
-        session.output.message(
-            "warning: a browser that has signed in to an app keeps its access until `sso.session_s` has passed; to sign everybody \
-             out of all apps now, run `onward secret rotate-key`",
-        );
-    }
     // The caller may have revoked their own token, or may not be allowed to ask.
     if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, done.revision).await {
         session.output.message(&format!(

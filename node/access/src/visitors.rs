@@ -1,13 +1,13 @@
 //! The tokens that identify a visitor to an app: JWTs signed with ES256 (RFC 7519, RFC 7518).
 //!
-//! Only servers can sign. The key is derived from the sealing key and the identity provider's name, so changing either
-//! signs out all visitors. An ingress and an app need only the public key.
+//! Only servers can sign. The key is derived from the sealing key, the identity provider's name and the time at which a
+//! person was last revoked, so a change of any of them signs out all visitors. An ingress and an app need only the public key.
 
 use crate::secret::hash_digits;
 use crate::vault::{Vault, derive};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use onward_statemachine::{Fault, View, secrets, settings};
+use onward_statemachine::{Fault, View, access, secrets, settings};
 use p256::ecdsa::signature::Signer as _;
 use p256::ecdsa::{Signature, SigningKey};
 use ring::signature::{ECDSA_P256_SHA256_FIXED, UnparsedPublicKey};
@@ -130,13 +130,17 @@ impl Signer {
             return Ok(None);
         };
         let sealing_key = secrets::sealing_key(view)?.and_then(|stored| vault.open_key(&stored).ok());
-        Ok(sealing_key.map(|key| Signer::derive(&key, &provider, site_url(&url))))
+        let scope = match access::visitors_signed_out(view)? {
+            Some(at) => format!("{provider} {}", at.0),
+            None => provider,
+        };
+        Ok(sealing_key.map(|key| Signer::derive(&key, &scope, site_url(&url))))
     }
 
-    pub fn derive(secret: &[u8], provider: &str, url: &str) -> Signer {
+    pub fn derive(secret: &[u8], scope: &str, url: &str) -> Signer {
         // One value in 2^32 is not a valid key.
         let mut candidates =
-            (0..=u8::MAX).map(|turn| derive(secret, &format!("onward visitors {turn} {provider}")));
+            (0..=u8::MAX).map(|turn| derive(secret, &format!("onward visitors {turn} {scope}")));
         let key = candidates.find_map(|bytes| SigningKey::from_slice(&bytes[..32]).ok());
         let key = key.expect("one of 256 random values is a valid key");
         let issuer = Issuer {

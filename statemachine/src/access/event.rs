@@ -2,7 +2,7 @@ use super::invitations::ISSUERS;
 use super::issuers::{Issuer, KEY_RENEWAL, KeyRenewal};
 use super::lineage;
 use super::rules::Rule;
-use super::team_tokens::{self, PERSONS, TEAM_TOKENS};
+use super::team_tokens::{self, PERSONS, TEAM_TOKENS, VISITORS_SIGNED_OUT};
 use super::types::*;
 use crate::core::{Context, Fault, Millis, Txn};
 use serde::{Deserialize, Serialize};
@@ -78,6 +78,8 @@ pub enum Event {
     PasswordRemoved {
         name: String,
     },
+    /// All sign-ins to apps have ended.
+    VisitorsSignedOut,
 }
 
 fn remove_password(txn: &mut Txn<'_>, name: &String) -> Result<(), Fault> {
@@ -163,6 +165,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             lineage::set_password_setter(txn, name, setter)?;
         }
         Event::PasswordRemoved { name } => remove_password(txn, name)?,
+        Event::VisitorsSignedOut => VISITORS_SIGNED_OUT.put(txn, &(), &ctx.now),
         Event::TokenRolesSet { name, roles } => {
             let mut token = TOKENS.expect(txn, name)?;
             team_tokens::release(txn, name, &token)?;

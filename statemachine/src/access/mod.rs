@@ -8,7 +8,7 @@
 //! What members propose themselves, such as reports of appliers, is not checked: no client can give such an actor.
 //!
 //! Owns the tables `access`, `roles`, `tokens`, `token hashes`, `token uses`, `token passwords`, `token lineage`,
-//! `token children`, `team tokens`, `token persons`, `password setters`, `token revocations`,
+//! `token children`, `team tokens`, `token persons`, `password setters`, `token revocations`, `visitors signed out`,
 //! `identities`, `invitations`, `invitation issuers` and `key renewal`. Limits: [`ROLES_MAX`], [`TOKENS_MAX`],
 //! [`RULES_MAX`], [`INVITATIONS_MAX`].
 
@@ -47,7 +47,9 @@ pub use query::{
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
 pub use sso::{identity, roles_of_identity, session_roles, sessions_of};
-pub use team_tokens::{TEAM_TOKEN_MS_MAX, TEAM_TOKENS_MAX, team_of_role, tokens_of_person};
+pub use team_tokens::{
+    TEAM_TOKEN_MS_MAX, TEAM_TOKENS_MAX, team_of_role, tokens_of_person, visitors_signed_out,
+};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use users::password;

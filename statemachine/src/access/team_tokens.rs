@@ -21,6 +21,9 @@ pub const TEAM_TOKEN_MS_MAX: u64 = 366 * 24 * 3_600_000;
 pub(super) const TEAM_TOKENS: Table<(String, String), ()> = Table::new(keys::TEAM_TOKENS, "team tokens");
 /// The person whose session created a token, directly or through other tokens. Unlike the lineage, this outlives the session.
 pub(super) const PERSONS: Table<String, Identity> = Table::new(keys::TOKEN_PERSONS, "token persons");
+/// An input of the key that signs the sign-ins to apps.
+pub(super) const VISITORS_SIGNED_OUT: Table<(), Millis> =
+    Table::new(keys::VISITORS_SIGNED_OUT, "visitors signed out");
 
 /// The team of the role `team:TEAM`, or the team and the app of `team:TEAM/APP`.
 pub fn team_of_role(role: &str) -> Option<(&str, Option<&str>)> {
@@ -162,7 +165,17 @@ pub(super) fn revoke_person(view: &dyn View, name: &str) -> Decision<Event, Refu
         let name = name.to_owned();
         return Err(Stop::Refuse(Refusal::TokenNotFound { name }));
     }
-    super::lineage::revoke_all(view, tokens_of_person(view, name)?.into_iter().collect())
+    let mut accepted = lineage::revoke_all(view, tokens_of_person(view, name)?.into_iter().collect())?;
+    // An ingress checks only the signature of a sign-in, so it cannot end those of one person.
+    if person(view, name)?.is_some() {
+        accepted.events.push(Event::VisitorsSignedOut);
+    }
+    Ok(accepted)
+}
+
+/// When the visitors of all apps were last signed out.
+pub fn visitors_signed_out(view: &dyn View) -> Result<Option<Millis>, Fault> {
+    VISITORS_SIGNED_OUT.get(view, &())
 }
 
 impl Grants {

@@ -128,4 +128,5 @@ pub(crate) const TABLES: Tables = &[
     &super::invitations::ISSUERS,
     &super::lineage::PASSWORD_SETTERS,
     &super::lineage::REVOCATIONS,
+    &super::team_tokens::VISITORS_SIGNED_OUT,
 ];

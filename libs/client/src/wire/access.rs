@@ -275,6 +275,8 @@ pub enum Event {
     InvitationEnded {},
     /// The cluster's keys were renewed, which ended all invitations.
     KeysRenewed {},
+    /// All sign-ins to apps were ended, because a person was revoked.
+    VisitorsSignedOut {},
     /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: Vec<String>,

@@ -120,6 +120,7 @@ const SENTENCES = {
   "access.token_created": (e) => `created with roles: ${e.roles.join(", ")}`,
   "access.token_revoked": () => "revoked",
   "access.keys_renewed": () => "the cluster's keys were rotated, which ended all invitations",
+  "access.visitors_signed_out": () => "all sign-ins to apps were ended",
   "access.assigned": (e) => `${e.object} assigned to team ${e.team}`,
   "access.shared": (e) => `${e.shared ? "shared" : "no longer shared"} with team ${e.team}`,
   "access.team_set": () => "saved",
