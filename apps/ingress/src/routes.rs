@@ -3,7 +3,7 @@
 use crate::POLL_INTERVAL;
 use onward_node::{BoxFuture, CallError, Cluster, Proposal, Proposer, Reader, differences};
 use onward_statemachine::deployments::addons::replication::{self, Port};
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::changes::Cursor;
 use onward_statemachine::deployments::instances::{self, Active, AppRoutes, Exposure, Ordinal};
 use onward_statemachine::deployments::{self, releases};
@@ -92,9 +92,24 @@ impl Routing {
             self.replace(&name, Vec::new());
         }
         for (name, row) in changes.apps {
-            let own = instances::app_routes(view, &name, &row)?;
-            self.replace(&name, replication::routes(view, &name, own)?);
+            self.read_app(view, &name, &row)?;
         }
+        // Another app may have taken a host that a dormant app no longer declares.
+        let stale = self
+            .apps
+            .iter()
+            .filter(|(_, app)| app.availability.is_dormant() && !app.released.is_subset(&app.declared));
+        for name in Vec::from_iter(stale.map(|(name, _)| name.clone())) {
+            if let Some(row) = apps::get(view, &name)? {
+                self.read_app(view, &name, &row)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn read_app(&mut self, view: &dyn View, name: &Name, row: &App) -> Result<(), Fault> {
+        let own = instances::app_routes(view, name, row)?;
+        self.replace(name, replication::routes(view, name, own)?);
         Ok(())
     }
 

@@ -50,10 +50,9 @@ fn has_data(view: &dyn View, app: &Name, spec: &Spec) -> Result<bool, Fault> {
     Ok(data::get(view, spec.data_owner(app))?.is_some() || !addons::of_app(view, app)?.is_empty())
 }
 
-/// Retains the rules of an app that is being deleted, if its data remains.
+/// Retains the rules of an app that is being deleted, if its data remains. Even an empty row keeps previews from that data.
 pub(super) fn retain(txn: &mut Txn<'_>, app: &Name, spec: &Spec) -> Result<(), Fault> {
     if system::gate(txn)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
-        && !spec.auth.is_empty()
         && spec.delivery.parent.is_none()
         && has_data(txn, app, spec)?
     {

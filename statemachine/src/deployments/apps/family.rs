@@ -169,18 +169,23 @@ fn declare(
             });
         }
         spec.paused = before.spec.paused;
-    } else if super::auth::retained(view, name, &spec)?.is_some() {
+    } else if let Some(rules) = super::auth::retained(view, name, &spec)? {
         // Its rules come from its parent, so it cannot inherit those of the deleted app.
         let is_preview = spec
             .delivery
             .parent
             .as_ref()
             .is_some_and(|parent| parent.branch.is_some());
-        if is_preview || spec.auth.is_empty() {
+        if is_preview || (spec.auth.is_empty() && !rules.is_empty()) {
+            let detail = if rules.is_empty() {
+                ""
+            } else {
+                " that required sign-in"
+            };
             return refuse(Refusal::Member {
                 app: name.clone(),
                 reason: format!(
-                    "a deleted app of this name has left data that required sign-in; use another name, or delete the data \
+                    "a deleted app of this name has left data{detail}; use another name, or delete the data \
                      (see `onward app data list {name}`)"
                 ),
             });

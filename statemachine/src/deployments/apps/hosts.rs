@@ -13,12 +13,15 @@ use super::{App, Name, Route, Spec, query};
 use crate::access::{Grants, Kind, Objects, Verb};
 use crate::core::{Fault, Stop, View};
 use crate::deployments::instances;
-use crate::settings;
+use crate::{settings, system};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
 
 /// The default of `dns.zone`, which the log does not store.
 const ZONE_DEFAULT: &str = "onward.internal";
+
+/// From this level on, the hosts of previews and of releases that start again are checked too.
+const FEATURE_LEVEL: u32 = 12;
 
 /// Why a host is not free for an app.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -186,6 +189,18 @@ impl<'a> Hosts<'a> {
         ))
     }
 
+    /// Whether a preview's host comes from a pattern that is below `ingress.domain` for every branch, and was checked as such.
+    fn was_checked_with(&self, parent: &Name, host: &str) -> Result<bool, Fault> {
+        if system::gate(self.view)?.feature_level < FEATURE_LEVEL {
+            return Ok(true);
+        }
+        let parent = self.existing(parent)?;
+        let pattern = parent.and_then(|row| row.spec.delivery.previews.clone()?.host);
+        let matches = |(before, after): (&str, &str)| host.starts_with(before) && host.ends_with(after);
+        Ok(pattern
+            .is_some_and(|it| self.app_above(&it).is_some() && it.split_once(BRANCH).is_some_and(matches)))
+    }
+
     /// Every reason why `host` is not free for this app.
     pub(super) fn restrictions(
         &self,
@@ -209,7 +224,7 @@ impl<'a> Hosts<'a> {
                 Some(row) if family(&app, &row.spec) == own_family => {}
                 Some(_) if app.0 == labels => found.push(Restriction::AddressOf(app)),
                 Some(_) => found.push(Restriction::OwnedBy(app)),
-                None if is_preview => {}
+                None if is_preview && self.was_checked_with(own_family, host)? => {}
                 None => found.push(Restriction::ReservedFor(match app.0.split_once(BRANCH) {
                     Some((prefix, _)) => format!("{prefix}*"),
                     None => app.0.clone(),
@@ -308,4 +323,21 @@ pub(crate) fn foreign_owner(
     }
     let restrictions = Hosts::read(view)?.restrictions(name, spec, &route.host)?;
     Ok(restrictions.iter().find_map(Restriction::owner).cloned())
+}
+
+/// The routes of a release that the app may still serve. While it had no replicas, another app may have taken a host.
+pub(crate) fn own_routes(view: &dyn View, name: &Name, released: Vec<Route>) -> Result<Vec<Route>, Fault> {
+    if released.is_empty() || system::gate(view)?.feature_level < FEATURE_LEVEL {
+        return Ok(released);
+    }
+    let Some(app) = query::get(view, name)? else {
+        return Ok(released);
+    };
+    let mut own = Vec::new();
+    for route in released {
+        if foreign_owner(view, name, &app.spec, &route)?.is_none() {
+            own.push(route);
+        }
+    }
+    Ok(own)
 }

@@ -9,7 +9,7 @@ use super::wanted::PREFERRED;
 use super::writer::{Writer, enter};
 use super::{Event, private};
 use crate::core::{Context, Fault, Millis, NodeId, Range, Txn};
-use crate::deployments::apps::{ProcessName, Protocol};
+use crate::deployments::apps::{self, ProcessName, Protocol};
 use crate::deployments::releases;
 
 /// How long a rollout waits after its replica did not fit, in ms.
@@ -364,6 +364,7 @@ impl Writer<'_, '_> {
         if is_web && spec.is_contained() && spec.protocol == Protocol::Tcp {
             private::claim(self.txn, app, process.port)?;
         }
+        let routes = apps::own_routes(self.txn, app, if is_web { spec.routes } else { Vec::new() })?;
         self.serving()?.active.push(Active {
             process_name: instance.process_name,
             release,
@@ -372,7 +373,7 @@ impl Writer<'_, '_> {
             address: process.address,
             port: process.port,
             protocol: spec.protocol,
-            routes: if is_web { spec.routes } else { Vec::new() },
+            routes,
             since: ctx.revision,
         });
         Ok(())

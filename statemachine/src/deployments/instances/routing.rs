@@ -130,7 +130,9 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
             .any(|active| active.protocol == apps::Protocol::Http)
     };
     if routes.availability.is_dormant() {
-        routes.released.extend(running.routes);
+        routes
+            .released
+            .extend(apps::own_routes(view, name, running.routes)?);
     }
     if let (Probe::Http { path }, true) = (running.health.probe, spec.may_sleep()) {
         routes.health_path = Some(path);
