@@ -261,7 +261,12 @@ impl RestoredKeys {
         if self.requires_access {
             Keys::require(data_dir)?;
         }
-        Ok(command.into_iter().map(Command::Secrets).collect())
+        let mut commands = Vec::from_iter(command.map(Command::Secrets));
+        // The alarms then name the DNSSEC, TSIG and Tang keys that came back with the backup.
+        if arguments.new_ca && !arguments.drill {
+            commands.push(Command::Access(access::Command::NoteKeyRenewal));
+        }
+        Ok(commands)
     }
 }
 

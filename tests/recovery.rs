@@ -2,7 +2,7 @@
 
 use crate::replacement::{paste, until_members_are};
 use crate::support::alone::{self, text};
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, words};
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::{Cluster, ONWARD, Process, eventually};
 use onward_access::Keys;
@@ -182,6 +182,42 @@ fn the_manual_recovers_a_cluster_that_lost_its_majority() {
     };
     assert!(copy("--without-secrets").contains("new CA"));
     assert!(copy("--new-ca").contains("127.0.0.1:7401 (loopback)"));
+}
+
+#[test]
+fn alarms_name_the_dnssec_keys_that_a_restore_has_exposed_or_lost() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let [mut old, mut robbed, mut bare] = [1, 2, 3].map(|number| Host::new(dir.path(), number));
+    let ok = |host: &Host, line: &str| said(&host.machine.cli(&words(line)));
+    let alarms =
+        |host: &Host| String::from_utf8_lossy(&host.machine.cli(&["alarm", "list"]).stdout).into_owned();
+    let initialized = old.json(INIT);
+    old.start();
+    let zone = dir.path().join("zone");
+    fs::write(
+        &zone,
+        "$TTL 60\n@ SOA ns root 1 60 60 60 60\n@ NS ns\nns A 192.0.2.1\n",
+    )
+    .expect("writable");
+    ok(&old, &format!("dns zone import example.org {}", zone.display()));
+    ok(&old, "dns zone sign example.org");
+    ok(
+        &old,
+        &format!("cluster backup {}/signed.backup", dir.path().display()),
+    );
+    old.service = None;
+
+    for (host, flag, alarm) in [
+        (&mut robbed, "--new-ca", "may have been stolen"),
+        (&mut bare, "--without-secrets", "DNSSEC key is lost"),
+    ] {
+        let restore = format!("onward restore signed.backup --address 10.0.0.1 {flag}");
+        host.follow(&[restore], initialized["recovery_key"].as_str().expect("a key"));
+        host.start();
+        eventually(alarm, || alarms(host).contains(alarm));
+    }
+    ok(&bare, "dns zone sign example.org");
+    eventually("the alarm ends", || !alarms(&bare).contains("DNSSEC"));
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The alarms for DNSSEC, TSIG and Tang keys that a thief can still derive after the cluster's keys were renewed.
+//! The alarms for DNSSEC, TSIG and Tang keys that are lost, or that a thief can still derive after a key rotation.
 
 use onward_node::alarms::SiteAlarm;
 use onward_statemachine::dns::zones;
@@ -11,18 +11,21 @@ const PAGE: usize = 1000;
 /// An alarm for each zone and TSIG key that has to be replaced.
 pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<SiteAlarm>, Fault> {
     let mut alarms = Vec::new();
-    if access::last_key_renewal(view)?.is_none() {
+    // A restore without secrets empties all generations.
+    if access::last_key_renewal(view)?.is_none() && !seeds::DNS.is_lost(view, 0)? {
         return Ok(alarms);
     }
     for zone in every(|after| zones::list(view, after, PAGE)) {
         let (name, zone) = zone?;
         let keys = zone.signing.iter().flat_map(|signing| &signing.keys);
-        if let Some(oldest) = keys.map(zones::SigningKey::generation).min()
-            && seeds::DNS.is_exposed(view, oldest)?
-        {
-            alarms.push(SiteAlarm::DnssecKeyExposed {
-                zone: name.to_string(),
-            });
+        let Some(oldest) = keys.map(zones::SigningKey::generation).min() else {
+            continue;
+        };
+        let zone = name.to_string();
+        if seeds::DNS.is_lost(view, oldest)? {
+            alarms.push(SiteAlarm::DnssecKeyLost { zone });
+        } else if seeds::DNS.is_exposed(view, oldest)? {
+            alarms.push(SiteAlarm::DnssecKeyExposed { zone });
         }
     }
     for key in every(|after| zones::keys(view, after, PAGE)) {

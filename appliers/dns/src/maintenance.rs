@@ -79,8 +79,12 @@ fn vouched_for(view: &dyn View, name: &Name, zone: &Zone, now: Millis) -> Result
     if signing.keys.iter().all(is_old) {
         wanted.data = Data::default();
     }
-    let present = there.get(&kind::DS).map(|set| &set.data);
-    if present.unwrap_or(&Data::default()) != &wanted.data {
+    // The wait below relies on the TTL.
+    let is_current = match there.get(&kind::DS) {
+        Some(present) => (&present.data, present.ttl) == (&wanted.data, wanted.ttl),
+        None => wanted.data == Data::default(),
+    };
+    if !is_current {
         return Ok(Some(Command::Change {
             zone: above,
             sets: vec![((name.clone(), kind::DS), wanted)],

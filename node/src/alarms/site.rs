@@ -272,6 +272,13 @@ alarms! {
             .command("; complete a key rollover with ", format!("dns zone rollover {zone}"))
     }
 
+    /// The private DNSSEC key of a zone was lost in a restore without secrets.
+    DnssecKeyLost { zone: String } ("dnssec_key_lost", "zones", Critical, "disaster-recovery.md#recovery-key") {
+        about(Zone, zone, format!("zone `{zone}` cannot be signed, because its private DNSSEC key is lost"))
+            .command("; create a new key with ", format!("dns zone sign {zone}"))
+            .then(", and replace the DS record in the parent zone")
+    }
+
     /// A TSIG key may have been stolen with the cluster's earlier keys.
     TsigKeyExposed { key: String } ("tsig_key", "zones", Warning, "dnssec.md#replace-stolen-keys") {
         about_site(format!("TSIG key `{key}` may have been stolen with the cluster's earlier keys"))

@@ -66,6 +66,11 @@ impl Seed {
         Ok(newest + u32::from(is_outdated && system::gate(view)?.feature_level >= FEATURE_LEVEL))
     }
 
+    /// Whether a generation has lost its value in a restore without secrets.
+    pub fn is_lost(self, view: &dyn View, generation: u32) -> Result<bool, Fault> {
+        Ok(get(view, &self.secret(generation))?.is_some_and(|secret| secret.sealed.is_empty()))
+    }
+
     /// Whether a generation existed before the last renewal of the cluster's keys, so that a thief may have it.
     pub fn is_exposed(self, view: &dyn View, generation: u32) -> Result<bool, Fault> {
         match access::last_key_renewal(view)? {

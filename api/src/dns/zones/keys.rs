@@ -20,7 +20,7 @@ use onward_access::{DnsSeed, tsig_secret};
 use onward_api_client::spelling;
 use onward_statemachine::dns::zones::{self, Command, Denial, Hmac, Name, Signing, SigningKey, Stage, Zone};
 use onward_statemachine::secrets::seeds;
-use onward_statemachine::{Command as AnyCommand, Revision};
+use onward_statemachine::{Command as AnyCommand, Fault, Revision, View};
 
 const KEYS: Cursors = Cursors("dns keys");
 
@@ -125,6 +125,17 @@ fn new_key(
     })
 }
 
+/// The keys of a zone, except those whose seed is lost. One such key makes every signed response fail.
+fn usable_keys(view: &dyn View, zone: &Zone) -> Result<Vec<SigningKey>, Fault> {
+    let mut usable = Vec::new();
+    for key in zone.signing.iter().flat_map(|signing| &signing.keys) {
+        if !seeds::DNS.is_lost(view, key.generation())? {
+            usable.push(key.clone());
+        }
+    }
+    Ok(usable)
+}
+
 /// Whether the zone is between the first and the second `unsign`.
 fn is_unsigning(keys: &[SigningKey]) -> bool {
     keys.iter().all(|key| key.stage == Stage::Old)
@@ -152,11 +163,8 @@ async fn sign(
     let zone = name(&zone)?;
     let seed = seed(&app).await?;
     let found = zone_of(&app, &zone).await?;
-    let mut keys = found
-        .signing
-        .as_ref()
-        .map_or(Vec::new(), |signing| signing.keys.clone());
-    if is_unsigning(&keys) {
+    let mut keys = app.dependencies.reader.read(|view| usable_keys(view, &found));
+    if keys.iter().all(|key| key.stage != Stage::Present) {
         // The parent zone may still have a `DS` record for any of these keys.
         for key in &mut keys {
             key.stage = Stage::Present;
