@@ -152,6 +152,15 @@ fn a_data_fs_comes_whole_though_the_leader_is_killed_and_leaves_as_it_was() {
         !cut.status.success() && said.contains("the last valid transaction is"),
         "{said}"
     );
+    let is_importing = || {
+        let list = cluster.ok(&["object", "storage", "list", "-o", "json"]);
+        let list: serde_json::Value = serde_json::from_str(&list).expect("JSON");
+        let mut storages = list["items"].as_array().expect("a list").iter();
+        storages.any(|it| it["name"] == "cut" && it["importing"] == true)
+    };
+    assert!(is_importing());
+    cluster.ok(&["object", "import", "/dev/null", "--storage", "cut"]);
+    assert!(!is_importing());
 }
 
 /// A file whose transactions each take a log entry of their own.

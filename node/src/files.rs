@@ -6,6 +6,7 @@ use onward_statemachine::files::Digest;
 use onward_statemachine::objects::{RecordData, SegmentRange};
 use onward_statemachine::{NodeId, Revision};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 /// Why content could not be fetched or stored.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -90,6 +91,9 @@ pub trait FileStore: Files {
     /// The data of a ZODB record, verified against its digest.
     fn read_record(&self, range: SegmentRange) -> BoxFuture<'_, Result<Vec<u8>, FilesError>>;
 
+    /// Keeps this node from deleting unreferenced content for the next minute.
+    fn pause_cleanup(&self) {}
+
     fn offload_status(&self) -> OffloadStatus;
 
     fn metrics(&self) -> Vec<Metric>;
@@ -101,12 +105,35 @@ pub trait FileStore: Files {
 }
 
 impl dyn FileStore {
+    /// As [`FileStore::read`]. While a backup is read, the content that it has yet to copy stays, even if it is released.
+    pub async fn read_for_backup(
+        self: Arc<Self>,
+        digest: Digest,
+        from: u64,
+    ) -> Result<Box<dyn FilePieces>, FilesError> {
+        self.pause_cleanup();
+        let pieces = self.read(digest, from).await?;
+        Ok(Box::new(BackupPieces { store: self, pieces }))
+    }
+
     /// The bytes of a ZODB record, wherever they are stored.
     pub async fn resolve(&self, data: RecordData) -> Result<Vec<u8>, FilesError> {
         match data {
             RecordData::Inline(bytes) => Ok(bytes),
             RecordData::InSegment(range) => self.read_record(range).await,
         }
+    }
+}
+
+struct BackupPieces {
+    store: Arc<dyn FileStore>,
+    pieces: Box<dyn FilePieces>,
+}
+
+impl FilePieces for BackupPieces {
+    fn next(&mut self) -> BoxFuture<'_, Option<Result<Bytes, FilesError>>> {
+        self.store.pause_cleanup();
+        self.pieces.next()
     }
 }
 

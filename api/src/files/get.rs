@@ -15,10 +15,11 @@ use futures::stream;
 use http::request::Parts;
 use http::{HeaderMap, HeaderValue, Method, StatusCode, Uri, header};
 use http_range_header::parse_range_header;
-use onward_node::{FilePieces, FilesError};
+use onward_node::{FilePieces, FileStore, FilesError};
 use onward_statemachine::files::{self, Digest};
 use std::convert::Infallible;
 use std::io;
+use std::sync::Arc;
 
 /// The parts of a request that select content.
 pub(crate) struct ContentRequest {
@@ -80,8 +81,15 @@ pub(super) async fn content(
     let digest = convert::digest(&digest)?;
     let found = app.read(read.fresh, |view| files::content(view, &digest)).await?;
     let found = found.or_else(|| NOT_FOUND.because(format!("no file found with digest {digest}")))?;
-    let found = found.map(|content| (digest, content.size));
-    Ok(asked.answer(&app, &found).await?)
+    let read = |from| async move { store(&app)?.read_for_backup(digest, from).await };
+    Ok(asked
+        .answer_with(&found, &digest.to_string(), found.value.size, read)
+        .await?)
+}
+
+fn store(app: &App) -> Result<Arc<dyn FileStore>, FilesError> {
+    let store = app.dependencies.files.clone();
+    store.ok_or_else(|| FilesError::Io("this node does not store files".to_owned()))
 }
 
 impl ContentRequest {
@@ -91,11 +99,7 @@ impl ContentRequest {
         found: &ReadResult<(Digest, u64)>,
     ) -> Result<Response, FilesError> {
         let (digest, size) = found.value;
-        let store = app.dependencies.files.as_ref();
-        let read = |from| async move {
-            let store = store.ok_or_else(|| FilesError::Io("this node does not store files".to_owned()))?;
-            store.read(digest, from).await
-        };
+        let read = |from| async move { store(app)?.read(digest, from).await };
         self.answer_with(found, &digest.to_string(), size, read).await
     }
 

@@ -62,7 +62,7 @@ impl Scheduled {
     }
 
     async fn send(&self, digest: Digest, upload: &mut Upload) -> Result<()> {
-        let mut pieces = self.files.read(digest, 0).await?;
+        let mut pieces = self.files.clone().read_for_backup(digest, 0).await?;
         let mut hash = Sha256::new();
         while let Some(piece) = pieces.next().await {
             let piece = piece?;

@@ -129,6 +129,13 @@ impl Publisher {
             .await
             .map_err(CallError::transient)?;
         let manifest = self.files.add(&path).await.map_err(CallError::transient)?;
+        // The first blobs of a large image may have been unreferenced for too long.
+        for &(digest, size) in &blobs {
+            self.files
+                .keep(digest, size)
+                .await
+                .map_err(CallError::transient)?;
+        }
 
         let actor = Actor::new(&ACTOR.replace("{node}", &self.context.cluster.status().node.to_string()));
         let proposal = Proposal::new(

@@ -184,8 +184,20 @@ impl Content {
     ) -> Result<(Digest, u64), FilesError> {
         let whole = members::open(&self.store, digest).await?;
         let spread = spread.unwrap_or_else(|| Spread::begin(&self.members, &*self.cluster, digest, &whole));
-        spread.majority(&whole).await?;
-        Ok((digest, size))
+        let mut majority = std::pin::pin!(spread.majority(&whole));
+        // This node counts toward the majority, so its copy must outlast a slow transfer.
+        loop {
+            if let Ok(done) = tokio::time::timeout(store::GRACE / 6, &mut majority).await {
+                return done.map(|()| (digest, size));
+            }
+            let store = Arc::clone(&self.store);
+            blocking(move || {
+                store
+                    .put_off(digest, size)
+                    .map_err(|error| incoming::failed(&error))
+            })
+            .await?;
+        }
     }
 }
 
@@ -247,6 +259,10 @@ impl Files for Content {
 }
 
 impl FileStore for Content {
+    fn pause_cleanup(&self) {
+        self.store.pause_removal();
+    }
+
     fn replicated(&self) -> onward_node::Replicated {
         onward_node::Replicated {
             revision: onward_statemachine::Revision(self.complete_at.load(Relaxed)),

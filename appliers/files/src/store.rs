@@ -11,11 +11,13 @@ use std::io;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, Instant, SystemTime};
 use tokio::sync::Notify;
 
 /// How long content that nothing refers to is kept: an upload may still be on its way into the log.
 pub(crate) const GRACE: Duration = Duration::from_secs(3600);
+/// How long removal stays paused after the last sign of a backup.
+const PAUSE: Duration = Duration::from_secs(60);
 /// How long an upload that broke off can be resumed.
 pub(crate) const PARTIAL_AGE_MAX: Duration = Duration::from_secs(24 * 3600);
 /// The file extension of uploads that cannot be resumed.
@@ -28,8 +30,8 @@ pub(crate) struct Store {
     /// The digests of the uploads that are being received.
     claimed: Mutex<BTreeSet<Digest>>,
     freed: Notify,
-    /// Held while content is removed, or its removal is put off.
-    removal: Mutex<()>,
+    /// Until when no content is removed. Held while content is removed, or its removal is put off.
+    removal: Mutex<Option<Instant>>,
 }
 
 /// The right to write the upload of a digest.
@@ -176,10 +178,15 @@ impl Store {
         Ok(found)
     }
 
-    /// Removes content if it still has at least this age.
+    pub(crate) fn pause_removal(&self) {
+        *lock(&self.removal) = Some(Instant::now() + PAUSE);
+    }
+
+    /// Removes content if it still has at least this age, unless removal is paused.
     pub(crate) fn remove_older(&self, digest: Digest, min_age: Duration) -> io::Result<bool> {
-        let _held = lock(&self.removal);
-        let is_old = self.age(digest).is_some_and(|age| age >= min_age);
+        let paused_until = lock(&self.removal);
+        let is_old = paused_until.is_none_or(|until| until <= Instant::now())
+            && self.age(digest).is_some_and(|age| age >= min_age);
         if is_old {
             fs::remove_file(self.path(digest))?;
         }
@@ -251,6 +258,12 @@ mod tests {
             "somebody needs it"
         );
         make_old(&store.path(digest), GRACE);
+        store.pause_removal();
+        assert!(
+            !store.remove_older(digest, GRACE).expect("looks"),
+            "a backup is running"
+        );
+        let store = Store::open(dir.path()).expect("opens");
         assert!(store.remove_older(digest, GRACE).expect("removes"));
         assert_eq!(store.size(digest), None);
     }

@@ -120,7 +120,9 @@ pub(super) async fn import(
     let blobs = match blobs {
         Some(folder) => {
             let counts = blobs::import(session, &storage, &folder).await?;
-            end_import(session, &storage).await?;
+            if damage.is_none() {
+                end_import(session, &storage).await?;
+            }
             counts
         }
         None => (0, 0),
@@ -149,7 +151,7 @@ pub(super) async fn import(
         return Err(failed(
             &file,
             format!(
-                "the file is corrupt, so only the transactions before the damage were imported: {damage}. The storage now accepts writes. To resume the import, use an intact file before any client writes. If its server is still running, use --follow"
+                "the file is corrupt, so only the transactions before the damage were imported: {damage}. If there were any, the storage stays read-only: import an intact file to resume, or /dev/null to allow writes. If its server is still running, use --follow"
             ),
         ));
     }

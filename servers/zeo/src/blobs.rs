@@ -5,11 +5,16 @@ use onward_node::{FilePieces, FileStore, UploadHeader};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::objects::{self, Blob, Oid, Storage, Tid};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 
 /// How many pieces are queued for the disk before the client has to wait.
 const PIECES: usize = 16;
+/// The most blobs in one transaction. Their holds share a batch with the vote.
+pub const PER_TRANSACTION_MAX: usize = onward_statemachine::apply::BATCH_COMMANDS_MAX - 1;
+/// The age from which a transaction's blobs are checked before its vote. Unreferenced content is deleted after an hour.
+pub const RECHECK_AGE: Duration = Duration::from_secs(1800);
 
 /// A blob that a client sends.
 pub struct Incoming {
@@ -66,6 +71,17 @@ impl Outgoing {
             .transpose()
             .map_err(|error| error.to_string())
     }
+}
+
+/// Fails if one of the blobs has been deleted, and otherwise postpones their deletion.
+pub async fn keep(files: &dyn FileStore, blobs: &[(Oid, Blob)]) -> Result<(), String> {
+    for (_, blob) in blobs {
+        let kept = files.keep(blob.digest, blob.size).await;
+        kept.map_err(|error| {
+            format!("a blob is no longer stored; commit within an hour of the first blob: {error}")
+        })?;
+    }
+    Ok(())
 }
 
 /// The commands that make the cluster retain a storage's blobs.

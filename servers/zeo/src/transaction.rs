@@ -16,6 +16,7 @@ use onward_statemachine::objects::{
 use onward_statemachine::{Actor, NodeId, Revision};
 use onward_zodb::Value;
 use std::sync::Arc;
+use tokio::time::Instant;
 
 /// How much of the data go to the log at a time, in bytes.
 const PART_BYTES: usize = 1 << 20;
@@ -36,6 +37,7 @@ pub struct Log {
 pub struct Transaction {
     /// The client's id for the transaction.
     pub id: Value,
+    pub opened: Instant,
     ballot: VoteRequest,
     /// Data that are not in the log yet.
     pieces: Vec<Piece>,
@@ -71,6 +73,7 @@ impl Transaction {
     pub fn new(id: Value, metadata: objects::Metadata, tid: Option<Tid>) -> Self {
         Transaction {
             id,
+            opened: Instant::now(),
             ballot: VoteRequest {
                 metadata,
                 tid,
@@ -105,7 +108,14 @@ impl Transaction {
 
     /// Adds the blob of an object that the transaction stores.
     pub fn add_blob(&mut self, oid: Oid, blob: objects::Blob) {
-        self.ballot.blobs.push((oid, blob));
+        if self.ballot.blobs.len() < blobs::PER_TRANSACTION_MAX {
+            self.ballot.blobs.push((oid, blob));
+        } else if self.failed.is_none() {
+            self.failed = Some(PythonException::storage_error(format!(
+                "too many blobs in one transaction (maximum {})",
+                blobs::PER_TRANSACTION_MAX
+            )));
+        }
     }
 
     /// Buffers data, and returns their number.
@@ -217,11 +227,18 @@ impl Log {
     }
 
     /// Votes, and waits until the vote is settled.
-    pub async fn vote(&self, began: Option<Revision>, command: Command) -> VoteReply {
-        let holds = match &command {
-            Command::Vote { ballot, .. } => blobs::holds(self.storage, &ballot.blobs),
-            _ => Vec::new(),
+    pub async fn vote(&self, began: Option<Revision>, opened: Instant, command: Command) -> VoteReply {
+        let stored = match &command {
+            Command::Vote { ballot, .. } => ballot.blobs.as_slice(),
+            _ => &[],
         };
+        if opened.elapsed() >= blobs::RECHECK_AGE
+            && let Err(error) = blobs::keep(&*self.files, stored).await
+        {
+            let answer = Err(PythonException::storage_error(error));
+            return VoteReply { began, answer };
+        }
+        let holds = blobs::holds(self.storage, stored);
         let (transaction, verdict) = match propose_with(&self.context, &self.actor, holds, command).await {
             Ok((_, Some(Reply::Voted { transaction, verdict }))) => (transaction, verdict),
             Ok((_, reply)) => {

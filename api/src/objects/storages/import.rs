@@ -150,7 +150,7 @@ pub(super) async fn import(app: App, call: Call, storage: Storage, upload: Uploa
             import.last
         )));
     }
-    if unfinished {
+    if unfinished || import.done.damage.is_some() {
         return about.map(|_| import.done).answer();
     }
     import

@@ -209,7 +209,7 @@ impl Client {
         let path = CLUSTER_BACKUP_FILE.path_with(&[&digest])?;
         let present = self.download(self.fresh(Call::get(&*path))).await;
         match present {
-            // Removed just now: the content is kept for a while.
+            // Removed during the backup: the server keeps the content while the backup is read.
             Err(error) if error.is_not_found() => {
                 let then = self.clone().as_of(Some(revision));
                 let call = self.fresh(Call::get(&*path)).maybe("at", Some(revision));

@@ -31,9 +31,9 @@ impl Session {
             self.give_up();
             return Err(exception);
         }
-        let (began, command) = (open.began, open.vote(&log));
+        let (began, opened, command) = (open.began, open.opened, open.vote(&log));
         self.log = Some(Box::pin(async move {
-            Done::Voted(id, log.vote(began, command).await)
+            Done::Voted(id, log.vote(began, opened, command).await)
         }));
         Ok(None)
     }
