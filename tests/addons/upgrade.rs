@@ -122,4 +122,9 @@ fn a_replicated_database_is_upgraded_with_the_commits_of_its_primary() {
     told(&cluster, "addon switchover shop postgres");
     let state = "SELECT current_setting('server_version_num')::int / 10000, count(*) FROM orders";
     assert_eq!(sql(&cluster, "shop", state), "17|1");
+
+    let back = format!("addon upgrade shop postgres {} --use-old-data --yes", older());
+    told(&cluster, &back);
+    replicas::whole(&cluster);
+    assert_eq!(sql(&cluster, "shop", state), format!("{}|1", older()));
 }

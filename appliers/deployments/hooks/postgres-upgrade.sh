@@ -55,7 +55,11 @@ upgrade() {
     done
     flush >/dev/null
     mkdir "$state/upgrade"
-    [ "$2" != convert ] || pg_dumpall --no-password --quote-all-identifiers --file="$state/upgrade/dump.sql"
+    if [ "$2" = convert ] && ! pg_dumpall --no-password --quote-all-identifiers --file="$state/upgrade/dump.sql"; then
+        # The dump may have filled the server's disk.
+        rm -rf "$state/upgrade"
+        fail "cannot dump the data"
+    fi
     await_archive
     echo "$from" >"$state/upgrade/from"
     sync -f "$state"
@@ -118,6 +122,11 @@ switch_version() {
     mv -T data "data-$(cat upgrade/from)"
     mv -T "$new" data
     lock_out
+    # Forming a replicated database changes the password, so kept data may have another.
+    if [ "$new" != data.new ]; then
+        echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';" | standalone || fail "$(tail -n 5 restore.log)"
+        rm -f restore.log
+    fi
     # What is left of the earlier server's WAL must not be archived among the new server's.
     [ ! -d ../wal ] || { rm -rf upgrade/wal && mv ../wal upgrade/wal; }
 }

@@ -170,6 +170,13 @@ impl Operation<'_> {
                 .container
                 .base_image
                 .clone_from(&running.container.base_image);
+            // A failed upgrade may have left the default image of the new version running.
+            if let Some(apps::EnvValue::Plain(version)) = running.env.get("ADDON_VERSION")
+                && running.container.base_image == default_image(&self.task.id.kind, Some(version))
+            {
+                wanted.container.base_image =
+                    default_image(&self.task.id.kind, self.options().version.as_deref());
+            }
             set_recovery(&mut wanted, archives(&running).into());
         }
         let wanted = self.updated(hook, wanted)?;
