@@ -113,7 +113,14 @@ pub(super) async fn save(
         .filter(|app| is_own(&app.name) && !services.contains(&&app.name))
     {
         save_repository(session, &app.name, directory).await?;
-        save_data(session, &app.name, directory).await?;
+        let saved = save_data(session, &app.name, directory).await;
+        saved.map_err(|failure| match app.parent {
+            Some(_) => failure.and(&format!(
+                "; if `{0}` is a preview whose data is lost, run `onward app delete {0}`, and export to a new directory",
+                app.name
+            )),
+            None => failure,
+        })?;
     }
     for addon in &addons {
         let path = path_for(

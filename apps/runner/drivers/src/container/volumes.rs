@@ -68,7 +68,15 @@ fn adopt(implicit: &Path, volume: &Path) -> io::Result<()> {
     // Another service may have the directory mounted, so it cannot be replaced.
     for entry in fs::read_dir(&moving)? {
         let entry = entry?;
-        fs::rename(entry.path(), volume.join(entry.file_name()))?;
+        let (from, to) = (entry.path(), volume.join(entry.file_name()));
+        if fs::symlink_metadata(&to).is_ok() {
+            return Err(io::Error::other(format!(
+                "both {} and {} exist; remove or rename one of them",
+                from.display(),
+                to.display()
+            )));
+        }
+        fs::rename(from, to)?;
     }
     fs::remove_dir(moving)
 }
@@ -349,6 +357,23 @@ mod tests {
     use serde_json::json;
     use tokio::io::{AsyncBufReadExt, BufReader};
     use tokio::net::UnixListener;
+
+    #[test]
+    fn a_resumed_move_overwrites_nothing() {
+        let dir = tempfile::tempdir().expect("a directory");
+        let path = |name: &str| dir.path().join(name);
+        for name in ["implicit.moving", "declared"] {
+            fs::create_dir(path(name)).expect("writable");
+            fs::write(path(name).join("file"), name).expect("writable");
+        }
+        assert!(adopt(&path("implicit"), &path("declared")).is_err());
+        for name in ["implicit.moving", "declared"] {
+            assert_eq!(
+                fs::read_to_string(path(name).join("file")).expect("readable"),
+                name
+            );
+        }
+    }
 
     /// Answers a request as an engine with these containers would, and returns its first line.
     async fn answer(listener: &UnixListener, containers: &serde_json::Value) -> String {
