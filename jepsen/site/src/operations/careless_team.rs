@@ -51,6 +51,14 @@ pub async fn run(site: &Site<'_>, _: Random) -> anyhow::Result<()> {
     for verb in ["suspend", "resume"] {
         site.insist(&format!("team {verb} green")).await?;
     }
+    if site.dispensable().iter().any(|it| it.number == host.number) {
+        host.shut_down();
+        let outcome = site.run("team delete green --purge --yes --wait 5s").await;
+        let has_data = host.apps_dir().join(APP).exists();
+        host.enable();
+        let failure = "a purge has succeeded although the node with its data was down";
+        ensure!(!(outcome.is_ok() && has_data), violation(Check::Effects, failure));
+    }
     delete_team(site, APP).await
 }
 
