@@ -2,7 +2,7 @@
 //!
 //! The binaries are not in the repository. `scripts/test` skips a test whose binary is missing, and says so.
 
-use crate::support::command::{said, status_text, words};
+use crate::support::command::{run, said, status_text, words};
 use crate::support::machine::{Machine, onward, refused};
 use crate::support::peers::told;
 use crate::support::{Cluster, ONWARD, Process, agents, eventually, signal};
@@ -245,14 +245,22 @@ fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
         &cluster.nodes[0].http,
         &token,
     ));
-    let _agent = agents::run_with(&released, &dir);
+    let agent = agents::run_with(&released, &dir);
     eventually("the agent is ready", || cluster.listed(1001)["offer"].is_object());
-    told(&cluster, "settings set apps.run_on_servers=false");
+    // The agent knows neither the second setting nor `keep_daily`.
+    told(
+        &cluster,
+        "settings set apps.run_on_servers=false apps.disk_reserve_mib=64",
+    );
     told(
         &cluster,
         &format!("secret put word --file {}", cluster.file("word", "sesame")),
     );
-    declare(&cluster, "web", &[RUN, "secrets: {WORD: word}"]);
+    declare(
+        &cluster,
+        "web",
+        &[RUN, "secrets: {WORD: word}", "backup: {keep_daily: 3}"],
+    );
     Source::new().deploy(&cluster, "web");
     answers(&cluster, "web/env/WORD", "sesame");
 
@@ -265,6 +273,39 @@ fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
     answers(&cluster, "web/kept", "monday");
     told(&cluster, "logs web");
     assert_eq!(json(&cluster, "alarm list")["critical"], 0);
+
+    told(
+        &cluster,
+        "app set pages --archive web --run true --volume pages=pages",
+    );
+    told(&cluster, "deploy pages --no-wait");
+    eventually("an app with a volume waits for a newer agent", || {
+        told(&cluster, "app get pages").contains("the agent must be upgraded")
+    });
+
+    // The agent cannot delete data, so a purge waits for its upgrade.
+    told(&cluster, "team create red");
+    told(&cluster, "team assign red app/web");
+    assert!(
+        !cluster
+            .cli(&words("team delete red --purge --yes --wait 1s"))
+            .status
+            .success()
+    );
+    eventually("the app is deleted", || {
+        let found = cluster.cli(&words("app get web"));
+        String::from_utf8_lossy(&found.stderr).contains("not found")
+    });
+    told(&cluster, "team get red");
+    drop(agent);
+    let _agent = agents::run_with(Path::new(ONWARD), &dir);
+    eventually("the team is gone", || {
+        !told(&cluster, "team list").contains("red")
+    });
+    assert_eq!(
+        said(&run(Command::new("find").arg(&dir).args(["-name", "kept"]), "")),
+        ""
+    );
 }
 
 #[test]

@@ -10,12 +10,13 @@ use onward_agent_protocol::tls::Fingerprint;
 use onward_agent_protocol::{LoginKind, Request, State, Update};
 use onward_node::log_drains::Targets;
 use onward_node::{CallError, Stream, Unsealed, UploadHeader};
-use onward_runner::{DataTask, Link, Receipt, Report};
+use onward_runner::{Assignment, DataTask, Link, Receipt, Report};
 use onward_runner_builds::registry_url;
 use onward_runner_git::{Login, MirrorContents};
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
+use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
 use onward_statemachine::upgrades::Order;
 use onward_upgrade::{Link as _, ServerLink, digest_of};
@@ -46,16 +47,38 @@ async fn respond<T: Serialize + Sync>(stream: &mut Stream, result: Result<T, Cal
     frame::send(stream, &result).await
 }
 
+/// An outdated agent that cannot decode one of its apps would lose its connection, and then stop its databases.
+fn strip_specs(assignment: &mut Assignment) {
+    for app in Arc::make_mut(&mut assignment.apps)
+        .values_mut()
+        .map(Arc::make_mut)
+    {
+        Arc::make_mut(&mut app.declared).strip_for_outdated_agent();
+        for assigned in app.releases.values_mut() {
+            Arc::make_mut(&mut assigned.release)
+                .spec
+                .strip_for_outdated_agent();
+        }
+        if let Some(Kind::Deploy { spec: Some(spec), .. }) = app.step.as_mut().map(|it| &mut it.rollout.kind)
+        {
+            spec.strip_for_outdated_agent();
+        }
+    }
+}
+
 impl Calls {
     /// The agent's state; `None` once its key is revoked.
     pub(crate) fn state(&self) -> Option<State> {
         // The assignment is read first, so that the rest is at least as new.
-        let assignment = restrict(&self.link.assignment(), self.store);
+        let mut assignment = restrict(&self.link.assignment(), self.store);
         let directory = self.acceptor.directory();
         let agent = directory
             .agents
             .get(&self.session.node)
             .filter(|agent| agent.key == self.key)?;
+        if agent.is_outdated() {
+            strip_specs(&mut assignment);
+        }
         let routes = if agent.roles.ingress {
             &directory.routes
         } else {

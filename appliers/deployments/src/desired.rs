@@ -85,6 +85,10 @@ impl Nodes {
         needs.fit(selector, profile, self.kubernetes.contains(&node))
     }
 
+    pub(crate) fn is_outdated_for(&self, node: NodeId, app: &App) -> bool {
+        app.needs_current_agent && self.agents.get(&node).is_some_and(Agent::is_outdated)
+    }
+
     pub(crate) fn offer(&self, node: NodeId) -> Option<Offer> {
         self.profiles.get(&node).and_then(|profile| profile.offer)
     }

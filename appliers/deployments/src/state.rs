@@ -13,7 +13,7 @@ use onward_statemachine::deployments::instances::{
     self, Instance, Kind, Ordinal, Reservation, Rollout, RolloutNumber, Scaling, Serving, State,
 };
 use onward_statemachine::deployments::nodes::Requirements;
-use onward_statemachine::deployments::{jobs, releases};
+use onward_statemachine::deployments::{agents, jobs, releases};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::{Fault, Millis, NodeId, View};
 use std::borrow::Cow;
@@ -33,6 +33,8 @@ pub(crate) struct App {
     /// The label over whose values its copies are spread.
     pub(crate) spread: Option<String>,
     pub(crate) requirements: Requirements,
+    /// Whether an [outdated](agents::Agent::is_outdated) agent must not build or run it.
+    pub(crate) needs_current_agent: bool,
     pub(crate) is_contained: bool,
     /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
     pub(crate) processes: Vec<Demand>,
@@ -54,6 +56,8 @@ pub(crate) struct App {
     pub(crate) directories: data::Directories,
     /// Whether it is the client of an external database, and so has no data of its own.
     pub(crate) is_external: bool,
+    /// Whether a restore has WAL to replay, which its node cannot do.
+    pub(crate) cannot_replay: bool,
     /// For a service app, the add-on.
     pub(crate) addon: Option<Box<addons::Addon>>,
     pub(crate) member: Option<Box<Membership>>,
@@ -266,12 +270,20 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     let backups = data::backups(view, name)?;
     let group = Group::read(view, &row.spec)?;
     let is_held = backups.holds_app() || group.as_ref().is_some_and(|it| it.holds_services);
+    let directories = data::directories(view, name)?;
+    let cannot_replay = match backups.restoring.as_ref().and_then(|it| it.node) {
+        Some(node) if directories.replay.is_some() => {
+            agents::get(view, node)?.is_some_and(|it| it.is_outdated())
+        }
+        _ => false,
+    };
     let mut app = App {
         group,
+        cannot_replay,
         services: Services::read(view, name, &row.spec, &serving)?,
         running: row.running && !row.deleting && !is_held,
         backups,
-        directories: data::directories(view, name)?,
+        directories,
         addon: match addons::served_by(view, name)? {
             Some(id) => addons::get(view, &id)?.map(Box::new),
             None => None,
@@ -324,6 +336,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
         _ => &running,
     };
     app.requirements = Requirements::of(&spec.as_declared(&row.spec));
+    app.needs_current_agent = spec.needs_current_agent() || crate::addons::archives(spec);
     app.is_contained = spec.is_contained() || spec.is_group();
     app.serving = serving;
     Ok(app)

@@ -200,7 +200,8 @@ fn delete_app(
             .push(format!("app `{app}` or one of its add-ons still exists"));
     } else {
         let mut is_waiting = false;
-        for copy in data::directories(view, &app)?.copies {
+        let directories = data::directories(view, &app)?;
+        for copy in &directories.copies {
             // A copy on a removed node stays on record. That blocks the name, and deletes the copy if the machine joins again.
             if copy.order != Some(Order::Delete) {
                 let id = copy.id();
@@ -219,7 +220,15 @@ fn delete_app(
             && let Some(data) = data::get(view, &app)?
             && agents::kubernetes::get(view, data.node)?.is_none()
         {
-            commands.push(Command::AppData(data::Command::GiveUp { app: app.clone() }));
+            // Until the node has reported the directory, it cannot be told to delete it.
+            if directories.current.is_none() && !has_left(view, servers, data.node)? {
+                steps.obstacles.push(format!(
+                    "node {} has yet to report the data of app `{app}`; start, upgrade or remove that node",
+                    data.node
+                ));
+            } else {
+                commands.push(Command::AppData(data::Command::GiveUp { app: app.clone() }));
+            }
         }
         let holders = teams::holders_of(view, &app)?.into_iter();
         commands.extend(holders.map(|holder| Command::Files(files::Command::Release { holder })));

@@ -67,8 +67,10 @@ impl Config {
             git,
             mut apps,
             zone,
+            disk_reserve_mib,
             ..
         } = site;
+        apps.disk_reserve_mib = disk_reserve_mib;
         ingress
             .listen
             .set_ip(self.ingress.listen.map_or(address, |listen| listen.ip()));

@@ -212,12 +212,16 @@ pub struct SharedSettings {
     pub zone: String,
     #[serde(default)]
     pub teams: TeamPolicy,
+    /// Not in `apps`, where earlier agents refuse unknown settings.
+    #[serde(default)]
+    pub disk_reserve_mib: Option<u64>,
 }
 
 impl Config {
     pub fn shared(&self, teams: TeamPolicy) -> SharedSettings {
         let mut shared = SharedSettings {
             teams,
+            disk_reserve_mib: self.apps.disk_reserve_mib,
             ingress: self.ingress.clone(),
             git: self.git.clone(),
             apps: self.apps.clone(),
@@ -236,6 +240,8 @@ impl Config {
         shared.apps.gpus = None;
         shared.apps.docker_host = None;
         shared.apps.hooks_dir = None;
+        shared.apps.disk_reserve_mib = None;
+        shared.apps.credential_teams.clear();
         shared
     }
 }

@@ -308,6 +308,23 @@ pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     }
 }
 
+impl apps::Spec {
+    /// Whether it needs more than an [outdated](deployments::agents::Agent::is_outdated) agent does.
+    pub fn needs_current_agent(&self) -> bool {
+        !group_fields(self).is_empty() || self.container.volumes.values().any(|path| !path.starts_with('/'))
+    }
+
+    /// Unsets the fields that an outdated agent cannot decode.
+    pub fn strip_for_outdated_agent(&mut self) {
+        (self.backup.keep_daily, self.backup.keep_weekly) = (0, 0);
+        (self.container.target, self.service) = (None, None);
+        *self.container.options = apps::ContainerOptions::default();
+        self.services.clear();
+        self.compose.clear();
+        self.lineage.members.clear();
+    }
+}
+
 impl From<apps::Spec> for Spec {
     fn from(spec: apps::Spec) -> Self {
         let later = later_fields(&spec)

@@ -26,6 +26,7 @@ use onward_runner::InFlight;
 use onward_servers_ingress::deployments_changed;
 use onward_statemachine::{Revision, deployments};
 use plan::{Deploying, Snapshot, Task};
+pub(crate) use service::archives;
 use std::sync::Arc;
 use std::time::Duration;
 

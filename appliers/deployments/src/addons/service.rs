@@ -135,7 +135,7 @@ pub(super) fn set_recovery(spec: &mut Spec, days: u32) {
     }
 }
 
-pub(super) fn archives(spec: &Spec) -> bool {
+pub(crate) fn archives(spec: &Spec) -> bool {
     spec.env.contains_key(ARCHIVE)
 }
 

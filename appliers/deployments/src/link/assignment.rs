@@ -115,7 +115,7 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
         }
         return Some((node, DataTask::Backup { requested, instance }));
     }
-    if !matches!(app.directories.operation, None | Some(Operation::Unpack { .. })) {
+    if app.cannot_replay || !matches!(app.directories.operation, None | Some(Operation::Unpack { .. })) {
         return None;
     }
     let restoring = app

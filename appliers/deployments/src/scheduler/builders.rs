@@ -30,7 +30,7 @@ pub(super) fn is_stuck(nodes: &Nodes, app: &App, node: NodeId) -> bool {
 }
 
 /// The builder for `target`: one with the same drivers if possible, an agent rather than a server, and then the least busy.
-pub(super) fn choose(placer: &Placer<'_>, target: NodeId) -> Option<NodeId> {
+pub(super) fn choose(placer: &Placer<'_>, app: &App, target: NodeId) -> Option<NodeId> {
     let Placer { nodes, observed, .. } = *placer;
     let has_builders = nodes.agents.values().any(|agent| agent.roles.builder);
     let is_server = |node: NodeId| !nodes.agents.contains_key(&node);
@@ -40,6 +40,7 @@ pub(super) fn choose(placer: &Placer<'_>, target: NodeId) -> Option<NodeId> {
         .keys()
         .copied()
         .filter(|node| may_build(nodes, *node) && placer.takes_work(*node).is_ok())
+        .filter(|node| !nodes.is_outdated_for(*node, app))
         .filter(|node| !(is_server(*node) && observed.spares_servers && has_builders))
         .min_by_key(|node| {
             let builds_images = drivers(*node).is_some_and(|(containers, _)| containers);

@@ -157,7 +157,10 @@ impl Step<'_, '_> {
         if let Some(Operation::Switch { .. }) = operation {
             return self.once_stopped(restoring);
         }
-        if restoring.node.is_some() {
+        if let Some(node) = restoring.node {
+            if app.cannot_replay {
+                return fail(format!("agent {node} cannot replay WAL until it is upgraded"));
+            }
             return None;
         }
         match self.home().or_else(|| self.destination()) {

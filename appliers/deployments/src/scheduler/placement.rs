@@ -131,8 +131,9 @@ impl<'a> Placer<'a> {
         for &node in self.observed.contacts.keys().chain(lost) {
             let verdict = match home {
                 _ if self.observed.observers.contains(&node) && home != Some(node) => continue,
-                None => self.suits(app, selector, node),
                 Some(home) if home != node => Err(Exclusion::Data),
+                _ if self.nodes.is_outdated_for(node, app) => Err(Exclusion::Outdated),
+                None => self.suits(app, selector, node),
                 Some(_) if self.observed.in_contact(node) => Ok(()),
                 Some(_) => Err(Exclusion::Unreachable),
             };

@@ -57,7 +57,7 @@ pub(super) fn plan(
     match rollout.node {
         Some(node) => {
             let is_stuck = builders::is_stuck(planner.placer.nodes, app, node)
-                && builders::choose(&planner.placer, node).is_some();
+                && builders::choose(&planner.placer, app, node).is_some();
             if !planner.observed.in_contact(node) || is_stuck {
                 progress.assign(planner, 1);
             }
@@ -310,7 +310,7 @@ impl<'a> Progress<'a> {
             return false;
         };
         let builder = builders::is_needed(planner.placer.nodes, app, node)
-            .then(|| builders::choose(&planner.placer, node));
+            .then(|| builders::choose(&planner.placer, app, node));
         let command = match builder {
             Some(Some(builder)) => {
                 planner.placer.add(

@@ -59,6 +59,12 @@ impl Agent {
     pub fn is_ready(&self) -> bool {
         self.registration.is_some() && self.lost_since.is_none()
     }
+
+    /// Whether it predates feature level 12. It cannot decode that level's fields, and ignores WAL and some volumes.
+    pub fn is_outdated(&self) -> bool {
+        let version = self.registration.as_ref().map_or("", |it| &it.version);
+        version.starts_with("0.1.") || version.starts_with("0.2.")
+    }
 }
 
 /// The agent that a join token admits.
