@@ -77,7 +77,7 @@ fn a_backup_that_is_broken_off_leaves_no_file() {
         signal(pid, Signal::SIGKILL);
         let output = client.wait_with_output().expect("a child");
         eventually("the killed node let go of its directory", || {
-            std::fs::read_dir(format!("/proc/{pid}/fd")).map_or(true, |files| files.count() == 0)
+            crate::support::has_ended(pid)
         });
         drop(revived.replace(cluster.revive(1)));
         eventually("a restart deletes the copy", || !frozen());

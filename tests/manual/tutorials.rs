@@ -221,6 +221,8 @@ fn the_tour_in_the_readme() {
     dev.mode = Mode::Background;
     dev.expected = "Press Ctrl-C to stop the cluster.".to_owned();
     push.expected = "hello\n...https://notes-draft.apps.onward.internal...".to_owned();
+    // It reads from followers, which may lag.
+    machines.mode = Mode::Retry;
     machines.commands.insert_str(0, "cd ~/checkout\n");
     machines.expected = "#!ipxe\n10.72.0.3".to_owned();
     history.expected = "...08Z2PG9...".to_owned();

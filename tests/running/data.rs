@@ -274,10 +274,12 @@ fn a_stopped_app_keeps_its_backups_while_its_server_is_down() {
     told(&cluster, "app stop web --yes");
     cluster.kill(last);
     eventually("the server's report has expired", || {
-        let status = cluster.cli(&["cluster", "status", "-o", "json"]);
-        let status: serde_json::Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
-        let mut members = status["members"].as_array().into_iter().flatten();
-        members.any(|it| it["id"] == last && it["feature_level_max"].is_null())
+        // Each server judges by its own copy of the reports.
+        cluster.others(last).into_iter().all(|node| {
+            let status = cluster.status(node).unwrap_or_default();
+            let mut members = status["members"].as_array().into_iter().flatten();
+            members.any(|it| it["id"] == last && it["feature_level_max"].is_null())
+        })
     });
     assert!(
         cluster

@@ -15,7 +15,8 @@ async fn hesitate(node: &Node, patience_ms: u64) -> Result<Summary, Damage> {
     while let Some(piece) = backup.pieces.next().await {
         reader.feed(&piece.expect("is read"));
         while reader.next_part()?.is_some() {}
-        if !std::mem::replace(&mut hesitated, true) {
+        // A busy node may not fill its channel during one pause.
+        if !std::mem::replace(&mut hesitated, true) || patience_ms < 500 {
             tokio::time::sleep(Duration::from_millis(500)).await;
         }
     }

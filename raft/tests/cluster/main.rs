@@ -202,7 +202,7 @@ async fn leadership_is_handed_over() {
             to: Some(transfer_target),
         };
         let changed = nodes[0].cluster().change(change, PROPOSE_MS).await;
-        assert_eq!(changed, Ok(Changed::Leads { id: transfer_target }));
+        assert_eq!(changed.ok()?, Changed::Leads { id: transfer_target });
         let status = nodes[(transfer_target.0 - 1) as usize].cluster().status();
         (status.role == Role::Leader).then_some(())
     })
@@ -228,6 +228,7 @@ async fn reads_that_wait_are_bounded() {
     }
     let last = write(&nodes[0], "a", "1").await;
     let survivor = nodes.remove(0);
+    wait_applied(&survivor, last).await;
     for node in nodes {
         node.abandon().await;
     }

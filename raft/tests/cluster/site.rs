@@ -74,10 +74,10 @@ pub fn value(node: &Node, key: &str) -> Option<String> {
 }
 
 pub async fn read(node: &Node, key: &str) -> Option<String> {
-    node.reader()
-        .barrier(Freshness::Linearizable)
-        .await
-        .expect("a fresh read");
+    until("a fresh read", async || {
+        node.reader().barrier(Freshness::Linearizable).await.ok()
+    })
+    .await;
     value(node, key)
 }
 
