@@ -86,7 +86,10 @@ impl Nodes {
     }
 
     pub(crate) fn is_outdated_for(&self, node: NodeId, app: &App) -> bool {
-        app.needs_current_agent && self.agents.get(&node).is_some_and(Agent::is_outdated)
+        let is_outdated = |node| self.agents.get(&node).is_some_and(Agent::is_outdated);
+        // Such an agent deletes the files that a new volume should get, wherever the next replica starts.
+        (app.needs_current_agent && is_outdated(node))
+            || (app.adds_volume && app.serving.active.iter().any(|it| is_outdated(it.node)))
     }
 
     pub(crate) fn offer(&self, node: NodeId) -> Option<Offer> {

@@ -35,6 +35,8 @@ pub(crate) struct App {
     pub(crate) requirements: Requirements,
     /// Whether an [outdated](agents::Agent::is_outdated) agent must not build or run it.
     pub(crate) needs_current_agent: bool,
+    /// Whether a deploy adds a volume, which must get the files that the running containers have at its path.
+    pub(crate) adds_volume: bool,
     pub(crate) is_contained: bool,
     /// Its processes, `web` first: those of the release that is rolled out, or else of the one that serves.
     pub(crate) processes: Vec<Demand>,
@@ -56,8 +58,8 @@ pub(crate) struct App {
     pub(crate) directories: data::Directories,
     /// Whether it is the client of an external database, and so has no data of its own.
     pub(crate) is_external: bool,
-    /// Whether a restore has WAL to replay, which its node cannot do.
-    pub(crate) cannot_replay: bool,
+    /// Whether the node of a restore or a move could not replay its WAL, or not start the app afterwards.
+    pub(crate) is_destination_outdated: bool,
     /// For a service app, the add-on.
     pub(crate) addon: Option<Box<addons::Addon>>,
     pub(crate) member: Option<Box<Membership>>,
@@ -270,20 +272,12 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     let backups = data::backups(view, name)?;
     let group = Group::read(view, &row.spec)?;
     let is_held = backups.holds_app() || group.as_ref().is_some_and(|it| it.holds_services);
-    let directories = data::directories(view, name)?;
-    let cannot_replay = match backups.restoring.as_ref().and_then(|it| it.node) {
-        Some(node) if directories.replay.is_some() => {
-            agents::get(view, node)?.is_some_and(|it| it.is_outdated())
-        }
-        _ => false,
-    };
     let mut app = App {
         group,
-        cannot_replay,
         services: Services::read(view, name, &row.spec, &serving)?,
         running: row.running && !row.deleting && !is_held,
         backups,
-        directories,
+        directories: data::directories(view, name)?,
         addon: match addons::served_by(view, name)? {
             Some(id) => addons::get(view, &id)?.map(Box::new),
             None => None,
@@ -336,10 +330,44 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
         _ => &running,
     };
     app.requirements = Requirements::of(&spec.as_declared(&row.spec));
-    app.needs_current_agent = spec.needs_current_agent() || crate::addons::archives(spec);
     app.is_contained = spec.is_contained() || spec.is_group();
+    let deployed = spec.clone();
     app.serving = serving;
+    read_agent_needs(view, name, &deployed, &mut app)?;
     Ok(app)
+}
+
+/// What an outdated agent cannot do for the app. `next` is the spec that a deploy would release.
+fn read_agent_needs(view: &dyn View, name: &Name, next: &apps::Spec, app: &mut App) -> Result<(), Fault> {
+    let spec_of = |number| match number {
+        Some(number) => Ok::<_, Fault>(releases::get(view, name, number)?.map(|release| release.spec)),
+        None => Ok(None),
+    };
+    let rollout = app.rollout.as_ref().map(|(_, rollout)| rollout);
+    // What is declared but not deployed must not keep a release from restarting.
+    let released = match rollout {
+        Some(it) if matches!(it.kind, Kind::Deploy { .. }) => {
+            let has_new = |old: apps::Spec| {
+                let mut paths = next.container.volumes.values();
+                old.is_contained() && paths.any(|path| !old.container.volumes.values().any(|it| it == path))
+            };
+            app.adds_volume = spec_of(app.serving.release)?.is_some_and(has_new);
+            None
+        }
+        _ => spec_of(rollout.map_or(app.serving.release, |it| it.release))?,
+    };
+    let started = released.as_ref().unwrap_or(next);
+    app.needs_current_agent = started.needs_current_agent() || crate::addons::archives(started);
+    // An outdated agent cannot find the primary of a replicated database.
+    for (id, _) in addons::of_app(view, name)? {
+        app.needs_current_agent |= addons::replication::get(view, &id)?.is_some_and(|it| it.group.is_some());
+    }
+    if let Some(node) = app.backups.restoring.as_ref().and_then(|it| it.node)
+        && (app.needs_current_agent || app.directories.replay.is_some())
+    {
+        app.is_destination_outdated = agents::get(view, node)?.is_some_and(|it| it.is_outdated());
+    }
+    Ok(())
 }
 
 fn read_instances(

@@ -11,6 +11,7 @@ use onward_runner_host::hooks::TIMEOUT;
 use onward_statemachine::deployments::addons::{
     OPTIONS_FEATURE_LEVEL, Options, RECOVERY_DAYS, Report, Service, State,
 };
+use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::data::{BackupCommand, DirectoryCommand};
 use onward_statemachine::deployments::{apps, instances, nodes, releases};
 use onward_statemachine::files::Digest;
@@ -131,7 +132,13 @@ impl Operation<'_> {
         let mut spec = declaration(&self.task.id.kind, service, image);
         if self.is_upgraded() && !self.row.is_preview && hook.supports("verify") {
             schedule_backups(&mut spec.backup);
-            if hook.supports("wal") && !service.is_external() {
+            let can_archive = self.pass.read(|view| {
+                let agents = agents::list(view)?;
+                Ok(!agents::spares_servers(view)?
+                    || agents.is_empty()
+                    || !agents.values().all(Agent::is_outdated))
+            });
+            if hook.supports("wal") && !service.is_external() && can_archive {
                 set_recovery(&mut spec, RECOVERY_DAYS);
             }
         }

@@ -115,7 +115,9 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
         }
         return Some((node, DataTask::Backup { requested, instance }));
     }
-    if app.cannot_replay || !matches!(app.directories.operation, None | Some(Operation::Unpack { .. })) {
+    if app.is_destination_outdated
+        || !matches!(app.directories.operation, None | Some(Operation::Unpack { .. }))
+    {
         return None;
     }
     let restoring = app

@@ -45,7 +45,7 @@ pub(super) fn is_settled(planner: &Planner<'_>, app: &App) -> bool {
             .is_none_or(|node| planner.placer.takes_work(node).is_ok())
 }
 
-/// Whether a restore or a switch needs a node that is unreachable. The app is not stopped for it.
+/// Whether a restore or a switch needs a node that is unreachable or outdated. The app is not stopped for it.
 pub(super) fn is_about_to_fail(observed: &Observed, app: &App) -> bool {
     let node = app.backups.restoring.as_ref().and_then(|it| it.node);
     app.backups.holds_app()
@@ -53,7 +53,7 @@ pub(super) fn is_about_to_fail(observed: &Observed, app: &App) -> bool {
             app.directories.operation,
             Some(Operation::Unpack { .. } | Operation::Switch { .. })
         )
-        && node.is_some_and(|node| !observed.in_contact(node))
+        && (app.is_destination_outdated || node.is_some_and(|node| !observed.in_contact(node)))
 }
 
 struct Step<'a, 'b> {
@@ -158,13 +158,16 @@ impl Step<'_, '_> {
             return self.once_stopped(restoring);
         }
         if let Some(node) = restoring.node {
-            if app.cannot_replay {
-                return fail(format!("agent {node} cannot replay WAL until it is upgraded"));
+            if app.is_destination_outdated {
+                return fail(format!("agent {node} must be upgraded first"));
             }
             return None;
         }
         match self.home().or_else(|| self.destination()) {
-            None => fail("no node can run the app".to_owned()),
+            None => fail(
+                "no node can run the app; check its node selector and resources with `onward app get`"
+                    .to_owned(),
+            ),
             node => {
                 let backup = restoring.backup;
                 Some(BackupCommand::Restore { backup, node }.on(self.name))

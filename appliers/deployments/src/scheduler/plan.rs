@@ -217,6 +217,15 @@ impl Planner<'_> {
                 && app.services.as_ref().is_none_or(|it| it.are_idle)
             {
                 self.push(name, forget(name, app));
+            } else if let Some(data) = app.data.as_ref().filter(|it| it.waiting_since.is_some())
+                && !app.deleting
+                && !app.backups.holds_app()
+                && observed.in_contact(data.node)
+                && !observed.unheard.contains(&data.node)
+            {
+                // The app was stopped while it waited, and its node has returned.
+                let (app, node, waits) = (name.clone(), data.node, false);
+                self.push(name, Command::AppData(data::Command::Await { app, node, waits }));
             }
             return;
         }

@@ -148,7 +148,8 @@ impl<'a> Progress<'a> {
             return;
         }
         let candidates = planner.placer.candidates(app, &app.selector, app.home()).nodes;
-        if candidates.is_empty() {
+        // The release that serves may still run on an outdated agent.
+        if candidates.is_empty() && !(app.needs_current_agent || app.adds_volume) {
             return;
         }
         // No new replica is going to replace one that runs on every node, if its own node takes none.
@@ -156,6 +157,7 @@ impl<'a> Progress<'a> {
             row.state == State::Active
                 && app.is_leaving(id, row)
                 && app.process(&row.process_name).every_node
+                && !candidates.is_empty()
                 && !candidates.contains(&row.node)
                 && app.serving.copies_of(&row.process_name).count() > 1
         });

@@ -92,3 +92,27 @@ fn a_server_builds_only_if_no_agent_has_the_role() {
 fn an_existing_release_needs_no_builder() {
     assert_eq!(plan_for(Some(1), true, true), (assign(1001, None), vec![]));
 }
+
+#[test]
+fn an_outdated_agent_gets_no_work_that_would_lose_data() {
+    let mut outdated = agent(true);
+    outdated.registration.as_mut().expect("it has connected").version = "0.2.0".into();
+    let nodes = Nodes {
+        agents: BTreeMap::from([(NodeId(1001), outdated), (NodeId(1002), agent(true))]).into(),
+        ..Nodes::default()
+    };
+    let excluded = |app: App| [1001, 1002].map(|node| nodes.is_outdated_for(NodeId(node), &app));
+    assert_eq!(excluded(serving(1001)), [false, false]);
+    let demanding = App {
+        needs_current_agent: true,
+        ..serving(1002)
+    };
+    assert_eq!(excluded(demanding), [true, false]);
+    for (node, is_excluded) in [(1001, true), (1002, false)] {
+        let growing = App {
+            adds_volume: true,
+            ..serving(node)
+        };
+        assert_eq!(excluded(growing), [is_excluded; 2]);
+    }
+}

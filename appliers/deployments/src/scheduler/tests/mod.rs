@@ -381,6 +381,13 @@ fn an_app_runs_where_its_data_are_or_waits() {
         ..observed()
     };
     assert_eq!(planned(with_data(2, true, serving(2)), &elected), []);
+    // The app was stopped while it waited.
+    for (node, expected) in [(3, vec![]), (2, vec![waits(2, false)])] {
+        assert_eq!(
+            planned(with_data(node, true, App::default()), &observed()),
+            expected
+        );
+    }
     // The node is back.
     let mut back = assign(2, None);
     back.insert(0, waits(2, false));
