@@ -262,8 +262,8 @@ impl RestoredKeys {
             Keys::require(data_dir)?;
         }
         let mut commands = Vec::from_iter(command.map(Command::Secrets));
-        // The alarms then name the DNSSEC, TSIG and Tang keys that came back with the backup.
-        if arguments.new_ca && !arguments.drill {
+        // The alarms then name the stolen keys that came back with the backup.
+        if arguments.new_ca && self.recovery_key.is_none() {
             commands.push(Command::Access(access::Command::NoteKeyRenewal));
         }
         Ok(commands)
@@ -299,6 +299,13 @@ fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> 
         warnings.push(format!(
             "the cluster has a new CA because {reason}. Clients that trust the old CA cannot connect until they get the new one"
         ));
+    }
+    if arguments.new_ca && !arguments.drill && done.ca_kept.is_some() {
+        warnings.push(
+            "tokens that were stolen work again as soon as the server starts. After a theft, empty the data directory and \
+             restore with `--new-ca --drill`, which rejects them until you have revoked them"
+                .to_owned(),
+        );
     }
     if header.feature_level < recovery::FEATURE_LEVEL {
         warnings.push(format!(

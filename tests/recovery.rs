@@ -208,7 +208,7 @@ fn alarms_name_the_dnssec_keys_that_a_restore_has_exposed_or_lost() {
     old.service = None;
 
     for (host, flag, alarm) in [
-        (&mut robbed, "--new-ca", "may have been stolen"),
+        (&mut robbed, "--new-ca --drill", "secret rotate-key"),
         (&mut bare, "--without-secrets", "DNSSEC key is lost"),
     ] {
         let restore = format!("onward restore signed.backup --address 10.0.0.1 {flag}");
@@ -216,6 +216,10 @@ fn alarms_name_the_dnssec_keys_that_a_restore_has_exposed_or_lost() {
         host.start();
         eventually(alarm, || alarms(host).contains(alarm));
     }
+    ok(&robbed, "secret rotate-key");
+    eventually("the zone's key is next", || {
+        alarms(&robbed).contains("dns zone rollover")
+    });
     ok(&bare, "dns zone sign example.org");
     eventually("the alarm ends", || !alarms(&bare).contains("DNSSEC"));
 }

@@ -2,14 +2,23 @@
 
 use onward_node::alarms::SiteAlarm;
 use onward_statemachine::dns::zones;
-use onward_statemachine::secrets::seeds;
+use onward_statemachine::secrets::{self, seeds};
 use onward_statemachine::{Fault, View, access, every};
 
 /// The number of rows read at a time.
 const PAGE: usize = 1000;
 
+/// After `restore --new-ca`, new seeds would be as exposed as the old ones until the sealing key is replaced.
+fn is_sealing_key_exposed(view: &dyn View) -> Result<bool, Fault> {
+    let both = secrets::sealing_key(view)?.zip(access::last_key_renewal(view)?);
+    Ok(both.is_some_and(|(key, renewal)| key.created < renewal.revision))
+}
+
 /// An alarm for each zone and TSIG key that has to be replaced.
 pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<SiteAlarm>, Fault> {
+    if is_sealing_key_exposed(view)? {
+        return Ok(vec![SiteAlarm::RecoveryKeyExposed {}]);
+    }
     let mut alarms = Vec::new();
     // A restore without secrets empties all generations.
     if access::last_key_renewal(view)?.is_none() && !seeds::DNS.is_lost(view, 0)? {
@@ -30,16 +39,21 @@ pub(crate) fn dns_alarms(view: &dyn View) -> Result<Vec<SiteAlarm>, Fault> {
     }
     for key in every(|after| zones::keys(view, after, PAGE)) {
         let (name, key) = key?;
-        if key.secret.is_none() && seeds::DNS.is_exposed(view, key.generation(view)?)? {
-            alarms.push(SiteAlarm::TsigKeyExposed {
-                key: name.to_string(),
-            });
+        if key.secret.is_some() {
+            continue;
+        }
+        let (generation, key) = (key.generation(view)?, name.to_string());
+        if seeds::DNS.is_lost(view, generation)? {
+            alarms.push(SiteAlarm::TsigKeyLost { key });
+        } else if seeds::DNS.is_exposed(view, generation)? {
+            alarms.push(SiteAlarm::TsigKeyExposed { key });
         }
     }
     Ok(alarms)
 }
 
 pub(crate) fn tang_alarm(view: &dyn View) -> Result<Option<SiteAlarm>, Fault> {
-    let is_exposed = seeds::TANG.is_exposed(view, seeds::TANG.newest(view)?)?;
+    let is_exposed =
+        seeds::TANG.is_exposed(view, seeds::TANG.newest(view)?)? && !is_sealing_key_exposed(view)?;
     Ok(is_exposed.then_some(SiteAlarm::TangKeysExposed {}))
 }

@@ -446,8 +446,10 @@ pub(super) async fn arrive(session: &mut Session<'_>, app: &str, asked: u64) -> 
             text += &format!("\nthe database is as of {}; any unlogged tables are empty", exact(time));
         }
         if backups.awaits_start {
-            text += "\nthe app is not running, so the dump is not loaded yet; if it fails to load when the app starts, the \
-                 app returns to its previous data";
+            text += &format!(
+                "\nthe app is not running, so the dump is not loaded yet; run `onward app start {app}`. If the dump fails to \
+                 load, the app returns to its previous data"
+            );
         } else if !found.value.running {
             text += "\nthe app is stopped, so Onward has not checked that it starts on this data";
         }

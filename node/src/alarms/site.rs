@@ -279,6 +279,20 @@ alarms! {
             .then(", and replace the DS record in the parent zone")
     }
 
+    /// A generated TSIG key was lost in a restore without secrets.
+    TsigKeyLost { key: String } ("tsig_key_lost", "zones", Warning, "disaster-recovery.md#recovery-key") {
+        about_site(format!("the secret of TSIG key `{key}` is lost"))
+            .command("; run ", format!("dns key remove {key}"))
+            .then(", then create the key again")
+            .key(key)
+    }
+
+    /// A restore with a new CA has kept a recovery key that may have been stolen.
+    RecoveryKeyExposed {} ("recovery_key", "access", Warning, "stolen-credentials.md#restore-a-backup-from-before-a-theft") {
+        about_site("the recovery key of the restored backup may have been stolen, and also decrypts new backups".to_owned())
+            .command("; run ", "secret rotate-key")
+    }
+
     /// A TSIG key may have been stolen with the cluster's earlier keys.
     TsigKeyExposed { key: String } ("tsig_key", "zones", Warning, "dnssec.md#replace-stolen-keys") {
         about_site(format!("TSIG key `{key}` may have been stolen with the cluster's earlier keys"))
