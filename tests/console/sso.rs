@@ -355,7 +355,8 @@ fn a_visitor_signs_in_to_an_app() {
         });
     };
     opens(1, &token);
-    ok("app set wiki --allow group:admins");
+    let pasted = ["app", "set", "wiki", "--allow", "group:admins \r"];
+    site.cluster.ok(&pasted, "");
     assert!(ok("app get wiki").contains("/ hard (group:admins); /health off"));
     opens(1, "ann@north.example is not allowed to open this page");
     browser.open(&app(1, "/.onward/sign-out"));

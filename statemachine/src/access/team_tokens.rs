@@ -167,9 +167,7 @@ pub(super) fn revoke_person(view: &dyn View, name: &str) -> Decision<Event, Refu
     }
     let mut accepted = lineage::revoke_all(view, tokens_of_person(view, name)?.into_iter().collect())?;
     // An ingress checks only the signature of a sign-in, so it cannot end those of one person.
-    if person(view, name)?.is_some() {
-        accepted.events.push(Event::VisitorsSignedOut);
-    }
+    accepted.events.push(Event::VisitorsSignedOut);
     Ok(accepted)
 }
 

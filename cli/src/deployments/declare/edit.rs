@@ -212,7 +212,9 @@ fn change_auth(spec: &mut Spec, allow: Option<Vec<String>>, public: Vec<String>)
     if let Some(allow) = allow {
         let rule = spec.auth.get_mut("/");
         let rule = rule.ok_or_else(|| Failure::usage("`--allow` requires `--auth hard` or `--auth soft`"))?;
-        rule.allow = allow.into_iter().filter(|entry| !entry.is_empty()).collect();
+        // Entries that come from a roster often end with a space or a carriage return.
+        let entries = allow.iter().map(|entry| entry.trim().to_owned());
+        rule.allow = entries.filter(|entry| !entry.is_empty()).collect();
     }
     for path in public {
         if !path.starts_with('/') {
