@@ -124,6 +124,7 @@ switch_version() {
     lock_out
     # Forming a replicated database changes the password, so kept data may have another.
     if [ "$new" != data.new ]; then
+        rm -f data/postmaster.pid
         echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';" | standalone || fail "$(tail -n 5 restore.log)"
         rm -f restore.log
     fi

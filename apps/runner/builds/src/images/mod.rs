@@ -281,10 +281,11 @@ impl Images {
                 status: 404,
             });
         }
-        // The stream outlives the request.
-        let asked = self
-            .engine
-            .ask(format!("cannot export image {name}"), async |docker| {
+        // The stream outlives the request. Docker writes the whole archive before it responds.
+        let asked = self.engine.ask_within(
+            FIRST_WORD,
+            format!("cannot export image {name}"),
+            async |docker| {
                 let (mut sends, receives) = mpsc::channel(4);
                 tokio::spawn(async move {
                     let mut pieces = std::pin::pin!(docker.export_image(&name));
@@ -295,7 +296,8 @@ impl Images {
                     }
                 });
                 Ok(receives)
-            });
+            },
+        );
         asked.await
     }
 
