@@ -186,7 +186,7 @@ fn declare(
                 app: name.clone(),
                 reason: format!(
                     "a deleted app of this name has left data{detail}; use another name, or delete the data \
-                     (see `onward app data list {name}`)"
+                     (see `onward app data list {name}`; if it is missing, run `onward app data acknowledge {name}`)"
                 ),
             });
         }
