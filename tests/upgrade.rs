@@ -283,15 +283,20 @@ fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
         told(&cluster, "app get pages").contains("the agent must be upgraded")
     });
 
+    let refused = cluster.cli(&words("addon add web postgres --replicas 3"));
+    let error = String::from_utf8_lossy(&refused.stderr);
+    assert!(error.contains("runs on agent 1001"), "{error}");
+
     // The agent cannot delete data, so a purge waits for its upgrade.
     told(&cluster, "team create red");
     told(&cluster, "team assign red app/web");
-    assert!(
-        !cluster
-            .cli(&words("team delete red --purge --yes --wait 1s"))
-            .status
-            .success()
+    let socket = cluster.nodes[0].dir.join("data/onward.sock");
+    let purge = format!(
+        "team delete red --purge --yes --wait 1s --server unix:{}",
+        socket.display()
     );
+    let waiting = cluster.cli(&words(&purge));
+    assert_eq!(waiting.status.code(), Some(4), "{waiting:?}");
     eventually("the app is deleted", || {
         let found = cluster.cli(&words("app get web"));
         String::from_utf8_lossy(&found.stderr).contains("not found")

@@ -10,8 +10,8 @@ use onward_statemachine::deployments::addons::replication::{self, Group, MEMBERS
 use onward_statemachine::deployments::addons::{Configuration, Service, State};
 use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
-use onward_statemachine::deployments::{instances, nodes};
-use onward_statemachine::{Command, Fault, Revision, View};
+use onward_statemachine::deployments::{agents, instances, nodes};
+use onward_statemachine::{Command, Fault, NodeId, Revision, View};
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -32,6 +32,15 @@ fn is_complete(view: &dyn View, group: &Group) -> Result<bool, Fault> {
         }
     }
     Ok(group.is_whole())
+}
+
+fn outdated_agent_of(view: &dyn View, app: &Name) -> Result<Option<NodeId>, Fault> {
+    for active in instances::serving(view, app)?.unwrap_or_default().active {
+        if agents::get(view, active.node)?.is_some_and(|agent| agent.is_outdated()) {
+            return Ok(Some(active.node));
+        }
+    }
+    Ok(None)
 }
 
 enum Step {
@@ -65,6 +74,12 @@ impl Operation<'_> {
     }
 
     pub(super) fn check_nodes(&self) -> Result<(), String> {
+        let app = &self.task.id.app;
+        if let Some(node) = self.pass.read(|view| outdated_agent_of(view, app)) {
+            return Err(format!(
+                "app `{app}` runs on agent {node}, which could not reach the database after a failover; upgrade the agent first"
+            ));
+        }
         let count = self.pass.read(|view| nodes::places(view)).len();
         if count < MEMBERS as usize {
             return Err(format!(

@@ -159,7 +159,9 @@ impl Step<'_, '_> {
         }
         if let Some(node) = restoring.node {
             if app.is_destination_outdated {
-                return fail(format!("agent {node} must be upgraded first"));
+                return fail(format!(
+                    "agent {node} must be upgraded first, or choose another node"
+                ));
             }
             return None;
         }
