@@ -112,14 +112,25 @@ fn thirty_teams_follow_one_handout_and_leave_nothing_behind() {
     }
     assert!(remains(&site).contains("/proc/"));
 
+    let messages = |line: &str| {
+        let output = run(&mut site.cluster.cli(&words(line)), "");
+        said(&output);
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    // An ordinary token does not identify its holder's sessions.
+    admin("token create assistant --role admin");
+    let revoked = messages("token revoke assistant --person --yes");
+    assert!(revoked.contains("no single sign-on session"), "{revoked}");
+
     for (number, team) in teams.iter().enumerate() {
         // Earlier deletions have left this team alone.
         assert_eq!(page(&site, &stored(number)), format!("{team}\n -"));
         let export = site.cluster.dir.path().join(team);
-        admin(&format!(
+        let deleted = messages(&format!(
             "team delete {team} --purge --yes --without-secrets --export {}",
             export.display()
         ));
+        assert!(deleted.contains(&format!("from `group:{team}`")), "{deleted}");
         assert_eq!(
             std::fs::read_dir(export.join("data")).expect("exported").count(),
             1

@@ -73,6 +73,7 @@ pub(super) async fn resume(session: &mut Session<'_>, Named { name }: Named) -> 
 
 pub(super) async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     let name = &arguments.name;
+    warn_of_role_mapping(session, name).await;
     if arguments.purge {
         return purge(session, &arguments).await;
     }
@@ -83,6 +84,28 @@ pub(super) async fn delete(session: &mut Session<'_>, arguments: Delete) -> Resu
     session.output.done(&done, |done| {
         format!("deleted team `{name}` at revision {}", done.revision)
     })
+}
+
+async fn warn_of_role_mapping(session: &mut Session<'_>, team: &str) {
+    // The caller may not be allowed to read the settings.
+    let Ok(found) = session.client.settings().await else {
+        return;
+    };
+    let setting = found.value.settings.iter().find(|it| it.name == "sso.roles");
+    let (member, of_app) = (format!("team:{team}"), format!("team:{team}/"));
+    for (key, roles) in setting.and_then(|it| it.value.as_object()).into_iter().flatten() {
+        let mut roles = roles
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|it| it.as_str());
+        if roles.any(|role| role == member || role.starts_with(&of_app)) {
+            session.output.message(&format!(
+                "warning: remove team `{team}` from `{}` in the setting `sso.roles`, or those people can join a later team of that name",
+                printable(key)
+            ));
+        }
+    }
 }
 
 /// What deleting a team destroys, one line each.

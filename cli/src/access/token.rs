@@ -238,7 +238,7 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         if let Some(names) = descendant_names(&done.value) {
             lines.push(if person {
                 format!("also revoked: {names}")
-} else if descendants {
+            } else if descendants {
                 format!("revoked its descendants: {names}")
             } else {
                 format!(
@@ -250,8 +250,18 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         if !done.value.passwords.is_empty() {
             lines.push("set new etcd passwords with `etcdctl user passwd NAME`".to_owned());
         }
+        if person {
+            lines.push(
+                "all visitors of apps must sign in again; if the person uses single sign-on, also disable their account at the \
+                 identity provider"
+                    .to_owned(),
+            );
+        }
         lines.join("\n")
     })?;
+    if person && !is_session(&name) && !done.value.descendants.iter().any(|it| is_session(it)) {
+        warn_of_sessions(session).await;
+    }
     // The caller may have revoked their own token, or may not be allowed to ask.
     if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, done.revision).await {
         session.output.message(&format!(
@@ -260,6 +270,27 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         ));
     }
     Ok(())
+}
+
+/// Only the names of single sign-on sessions contain a colon.
+fn is_session(name: &str) -> bool {
+    name.contains(':')
+}
+
+/// Nothing links a token that an administrator has handed out to its holder's account at the identity provider.
+async fn warn_of_sessions(session: &mut Session<'_>) {
+    let listed = session.list(None, async |client, page| client.token_list(page).await);
+    let Ok(tokens) = listed.await else { return };
+    let stems_from_session =
+        |token: &&Token| is_session(&token.name) || token.created_by.as_deref().is_some_and(is_session);
+    let left = tokens.items.iter().filter(|token| !token.expired);
+    let count = left.filter(stems_from_session).count();
+    if count > 0 {
+        session.output.message(&format!(
+            "warning: no single sign-on session was revoked. Sessions and their tokens that still work: {count}. If one in `onward \
+             token list -o wide` is this person's, revoke it with --person too"
+        ));
+    }
 }
 
 fn descendant_names(dependents: &Dependents) -> Option<String> {
