@@ -494,7 +494,8 @@ fn text(done: &Done, next: &Next) -> String {
     if done.tokens_suspended {
         text.push_str(&format!(
             "\nThe drill has its own CA, and rejects the tokens of the original cluster. Use its Unix socket:\n  \
-             onward --server unix:{dir}/onward.sock status\n"
+             onward --server unix:{dir}/onward.sock status\n\nIf you end the drill, sign in again:\n  \
+             onward login URL --ca-fingerprint {authority}\n"
         ));
         return text;
     }

@@ -375,7 +375,7 @@ fn table(rollouts: &[Rollout], now: Time) -> Table {
             "FAILURES",
             "REQUESTED",
         ],
-        &["NODE", "ATTEMPT", "BY", "REASON", "MODIFIED"],
+        &["NODE", "ATTEMPT", "BY", "REASON", "MODIFIED", "TIME"],
     );
     for rollout in rollouts {
         table.push(vec![
@@ -391,6 +391,7 @@ fn table(rollouts: &[Rollout], now: Time) -> Table {
             Cell::from(&rollout.requested_by),
             Cell::maybe(rollout.reason.as_deref().map(brief)),
             Cell::from(rollout.modified),
+            Cell::from(exact(rollout.requested_at)),
         ]);
     }
     table

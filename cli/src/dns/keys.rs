@@ -248,7 +248,7 @@ fn next(signing: Option<&Signing>) -> String {
     }
     match of(Stage::New).count() {
         0 => format!("Make sure the parent zone publishes {records}"),
-        _ => "The new key is propagating; `onward dns zone get` shows when to add its DS record to the \
+        _ => "The new key is propagating. After the DNSKEY TTL, `onward dns zone get` shows the DS record for the \
              parent zone"
             .to_owned(),
     }
