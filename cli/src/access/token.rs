@@ -37,7 +37,7 @@ commands! {
             "token revoke ci",
             "token revoke ci --yes",
             "token revoke ann --descendants   also revoke the tokens that ann created",
-            "token revoke ann --person        end all access that stems from that person",
+            "token revoke ann@north.example:9074cc98 --person   revoke all of a single sign-on user's sessions",
         ])]
         Revoke(Revoke) => revoke,
     }
