@@ -19,20 +19,26 @@ impl Before {
     /// Moves and restores take backups too, so this looks for new ones after every step.
     pub async fn note_new_backups(self, site: &Site<'_>) -> anyhow::Result<()> {
         for (app, before) in site.apps.iter().zip(self.0) {
-            // The step may have replaced the data before it took the backup.
-            let contains = &before & &app.required();
-            // An automatic backup must not be taken for one of the next step.
-            site.expect("no backup is in progress", async || !is_busy(site, app).await)
-                .await?;
-            let snapshot = app.store.ledger.borrow().snapshot(contains);
-            let listed = list(site, app).await?;
-            let mut known = app.backups.borrow_mut();
-            for backup in items(&listed["backups"]) {
-                known.entry(key(backup)).or_insert(Some(snapshot.clone()));
-            }
+            note_new(site, app, &before).await?;
         }
         Ok(())
     }
+}
+
+/// Records that the backups that are not known yet have what the present data shares with `before`.
+pub async fn note_new(site: &Site<'_>, app: &App, before: &Records) -> anyhow::Result<()> {
+    // The step may have replaced the data before it took the backup.
+    let contains = before & &app.required();
+    // An automatic backup must not be taken for one of the next step.
+    site.expect("no backup is in progress", async || !is_busy(site, app).await)
+        .await?;
+    let snapshot = app.store.ledger.borrow().snapshot(contains);
+    let listed = list(site, app).await?;
+    let mut known = app.backups.borrow_mut();
+    for backup in items(&listed["backups"]) {
+        known.entry(key(backup)).or_insert(Some(snapshot.clone()));
+    }
+    Ok(())
 }
 
 fn key(backup: &Value) -> (u64, String) {

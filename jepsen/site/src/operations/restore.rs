@@ -27,7 +27,10 @@ pub async fn undo(site: &Site<'_>, app: &App, before: Records) -> anyhow::Result
     checks::after_step(site).await?;
     if site.query(&format!("apps/{}/backups", app.holder())).await?["can_undo"] == true {
         let line = format!("{} --undo --yes", app.command("restore"));
+        let undone = app.required();
         site.unless_faultless(&line, backups::replace_data(site, app, &line, &previous).await)?;
+        // An undo may back up the data that it replaces, which lacks records from both before and after this step.
+        backups::note_new(site, app, &undone).await?;
     }
     Ok(())
 }
