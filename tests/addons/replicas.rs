@@ -320,6 +320,12 @@ fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
     eventually_within(PATIENCE, "the service app waits for its node", || {
         !json(&cluster, &format!("app get {service}"))["data"]["waiting_since"].is_null()
     });
+    eventually_within(PATIENCE, "the survivor stops reporting", || {
+        with_role(&cluster, "unknown").contains(&survivor)
+    });
+    let listed = told(&cluster, &format!("app data list {service}"));
+    assert!(listed.contains("`onward addon members"), "{listed}");
+    assert!(!listed.contains("`onward app restore"), "{listed}");
     let refusal = cluster.refusal(&["app", "start", &service, "--without-data", "--yes"]);
     assert!(refusal.contains("addon promote"), "{refusal}");
     told(&cluster, "addon restore shop postgres --yes");

@@ -5,10 +5,22 @@ use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::{self, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Absence, Data, Directories, Kind};
+use onward_statemachine::deployments::instances;
 use onward_statemachine::{Fault, Millis, View, recovery};
 
 fn moment(at: Millis) -> String {
     time(at).0.format("%Y-%m-%d %H:%M:%S UTC").to_string()
+}
+
+/// A member that is starting or hangs reports no state, but has an instance.
+fn has_running_member(view: &dyn View, group: &replication::Group, except: &Name) -> Result<bool, Fault> {
+    for member in group.members.iter().filter(|it| *it != except) {
+        let has_instance = instances::serving(view, member)?.is_some_and(|it| !it.live.is_empty());
+        if has_instance || group.state(member).is_some() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// Data that an app cannot use, and writes that a failover has lost.
@@ -25,15 +37,10 @@ pub(crate) fn critical(
     let (app, node) = (name.clone(), data.node);
     let is_unavailable = data.waiting_since.is_some() || row.absence == Some(Absence::Removed);
     // Only the service app has backups, and any member that still runs has later data than those.
-    let has_other = |group: &replication::Group| {
-        group
-            .members
-            .iter()
-            .any(|it| it != name && group.state(it).is_some())
-    };
-    let group =
-        replication::group_of(view, name)?.filter(|(_, group)| group.service() != name || has_other(group));
-    if let Some((id, _)) = group.filter(|_| is_unavailable) {
+    if is_unavailable
+        && let Some((id, group)) = replication::group_of(view, name)?
+        && (group.service() != name || has_running_member(view, &group, name)?)
+    {
         alarms.push(AppAlarm::MemberUnavailable {
             member: app,
             app: id.app,
