@@ -1,4 +1,4 @@
-//! Replaces the names that a team's members use with the stored names (decision 0059).
+//! Replaces the names that a team's members use with the stored names (docs/design/teams.md).
 
 use crate::server::app::App;
 use crate::wire::Invalid;

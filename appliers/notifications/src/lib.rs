@@ -1,4 +1,4 @@
-//! Notifications about alarms and failed deploys (decision 0049).
+//! Notifications about alarms and failed deploys (docs/design/operations.md).
 //!
 //! On the leader, the [`Tracker`] records the alarms that start and end, which fills the channels' queues, and
 //! [`Deliveries`] empties the queues. Nothing can be recorded without a quorum, so every server runs a [`QuorumWatch`] that

@@ -1,4 +1,4 @@
-//! Sends logs to the site's log system, by OTLP over HTTP or by syslog with TLS (decision 0062).
+//! Sends logs to the site's log system, by OTLP over HTTP or by syslog with TLS (docs/design/operations.md).
 //!
 //! On every node, the [`Forwarder`] copies new lines from the log files to a bounded buffer on disk for each drain, and sends
 //! them from there. Apps only ever write to their files. On the leader, [`Audit`] sends the event log.

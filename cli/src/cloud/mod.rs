@@ -1,4 +1,4 @@
-//! `onward cloud`: creates the first server of a site on EC2, and removes it (decision 0045).
+//! `onward cloud`: creates the first server of a site on EC2, and removes it (docs/design/scheduling.md).
 //!
 //! Every resource is tagged with the site's name in the call that creates it. Each step first looks for what an earlier run has
 //! created, so both commands can be interrupted and run again.

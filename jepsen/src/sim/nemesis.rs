@@ -425,7 +425,7 @@ impl Nemesis {
         let copy = old.machine.copy_disk();
         tokio::time::sleep(COPY_AGE).await;
         // An earlier fault stopped the node, which is still down or waiting for `away`. The copy may then be from its last second,
-        // and such a copy cannot be detected (decision 0016).
+        // and such a copy cannot be detected (docs/design/integrity.md).
         if old.ports().is_none() {
             self.site
                 .fault(Kind::OldCopy.name(), Edge::End, String::new(), Vec::new());

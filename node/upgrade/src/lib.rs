@@ -6,7 +6,7 @@
 //! - The [`Installation`] in the data directory tells the packaged binary which release to execute, and falls back from
 //!   one that does not start.
 //!
-//! See docs/decisions/0046-self-update.md.
+//! See docs/design/operations.md.
 
 mod config;
 mod content;

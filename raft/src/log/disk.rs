@@ -3,7 +3,7 @@
 //! # Why not a database
 //! Entries are written once and in order, read seldom, and deleted from the front. A database would write each of them
 //! to its own log and then to a table, and would search for keys that are offsets in a file
-//! (docs/decisions/0011-segments.md).
+//! (docs/design/storage.md).
 //!
 //! # Files
 //! - `NUMBER.log`, without a gap. Only the last segment is written to, and only at its end. Opening a log ends its

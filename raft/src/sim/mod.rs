@@ -6,7 +6,7 @@
 //!
 //! # Why a seed repeats
 //! There is one thread and one random generator; tasks run in the order in which they became ready, waiters wake in
-//! the order in which they began to wait ([`watch`]), and no hash map is iterated. `docs/decisions/0004-simulator.md`
+//! the order in which they began to wait ([`watch`]), and no hash map is iterated. `docs/design/testing.md`
 //! has the alternatives.
 
 mod files;

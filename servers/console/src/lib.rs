@@ -1,7 +1,7 @@
 //! The web console. Serves the files in `page/` unchanged at `/ui/`, and the manual at `/ui/manual/`.
 //!
 //! The console is an ordinary API client with no permissions of its own, so loading it requires no authentication. It
-//! consists of plain JavaScript modules with no build step (decision 0033). Start reading at `page/main.js`.
+//! consists of plain JavaScript modules with no build step (docs/design/operations.md). Start reading at `page/main.js`.
 
 mod manual;
 

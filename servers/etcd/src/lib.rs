@@ -1,4 +1,4 @@
-//! Serves the key-value store through etcd's v3 API: gRPC, and the JSON gateway under `/v3` (decision 0043).
+//! Serves the key-value store through etcd's v3 API: gRPC, and the JSON gateway under `/v3` (docs/design/datastores.md).
 //!
 //! [`routes`] lists the methods, and each service has a module. The semantics of keys and leases are in
 //! `onward_statemachine::services::kv`. The binary accepts the connections and passes each request to [`Server::handle`].

@@ -2,7 +2,7 @@
 //!
 //! The servers find alarms and decide when one has started or ended (`appliers/notifications`). This area records that,
 //! and appends a notification to the queue of each channel that it concerns, in the same log entry. A new leader
-//! therefore continues where the old one stopped (decision 0049).
+//! therefore continues where the old one stopped (docs/design/operations.md).
 //!
 //! Owns the tables `alarms`, `channels`, `notifications`, `silences` and `deploys reported`. Limits: [`CHANNELS_MAX`],
 //! [`QUEUE_MAX`], [`SILENCES_MAX`], [`SILENCE_MS_MAX`], [`TEXT_BYTES_MAX`].

@@ -1,4 +1,4 @@
-//! The receivers of app, build, access and audit logs. The lines themselves never enter the log (decision 0062).
+//! The receivers of app, build, access and audit logs. The lines themselves never enter the log (docs/design/operations.md).
 //!
 //! Owns the table `log drains`. Limit: [`DRAINS_MAX`].
 

@@ -1,6 +1,6 @@
 //! What a cluster remembers of the restores and forced activations that it descends from.
 //!
-//! A backup does not know what happened after it was taken. Three things follow (decision 0051):
+//! A backup does not know what happened after it was taken. Three things follow (docs/design/recovery.md):
 //! - Each recovery skips the numbers that clients may have seen since ([`numbers`]), and is recorded as a [`Recovery`].
 //! - Unfinished destructive [`Work`] may have been completed or cancelled since, so it is paused until a user decides.
 //! - The original cluster may still be running. During a [`Drill`], nothing acts outside this one.

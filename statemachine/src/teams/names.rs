@@ -1,4 +1,5 @@
-//! Stored names are unique across the site. A team that uses a name which is taken gets it with a prefix (decision 0059).
+//! Stored names are unique across the site. A team that uses a name which is taken gets it with a prefix
+//! (docs/design/teams.md).
 
 use super::query::{exists, is_free, owner};
 use super::types::{DEFAULT, Object};

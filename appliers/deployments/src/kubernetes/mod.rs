@@ -1,4 +1,4 @@
-//! Runs the apps of Kubernetes clusters. The leader hosts one runner for each cluster (decision 0044).
+//! Runs the apps of Kubernetes clusters. The leader hosts one runner for each cluster (docs/design/scheduling.md).
 
 mod addresses;
 mod host;

@@ -1,4 +1,4 @@
-//! Manages the machines of node pools on the leader (decision 0045).
+//! Manages the machines of node pools on the leader (docs/design/scheduling.md).
 //!
 //! Each pass records decisions in the log: `autoscale` chooses a pool's size, and `lifecycle` chooses the machines to drain and
 //! terminate. One `worker` per pool then makes the calls to the provider, so that a slow provider delays no other pool.

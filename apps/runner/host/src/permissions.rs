@@ -1,8 +1,8 @@
 //! Access through the folders of a server: only the user of apps may traverse them, to builds, instances and the apps'
 //! data.
 //!
-//! An access control list (acl(5)) names that user, and no group does: decision 0024. On a file system without such lists
-//! everybody passes, to folders that show nothing, and the log says so.
+//! An access control list (acl(5)) names that user, and no group does (docs/design/security.md). On a file system
+//! without such lists everybody passes, to folders that show nothing, and the log says so.
 
 use crate::instance::instances_in;
 use nix::unistd::Uid;

@@ -1,4 +1,4 @@
-//! Kubernetes clusters as nodes (decision 0044).
+//! Kubernetes clusters as nodes (docs/design/scheduling.md).
 //!
 //! Each cluster has an agent's row, so that it is placed on, labeled and drained like any node. No machine holds that agent's
 //! key: the leader runs its apps through the Kubernetes API.

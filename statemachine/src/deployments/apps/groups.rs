@@ -1,4 +1,4 @@
-//! Groups: apps that share one node, one container network and one data directory (decision 0060).
+//! Groups: apps that share one node, one container network and one data directory (docs/design/apps.md).
 //!
 //! A group is an app without replicas. It owns the data directory, so its backups, restores and moves cover all its services.
 

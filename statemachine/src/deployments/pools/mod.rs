@@ -1,4 +1,4 @@
-//! Node pools: groups of cloud machines that join as [agents](super::agents) (decision 0045).
+//! Node pools: groups of cloud machines that join as [agents](super::agents) (docs/design/scheduling.md).
 //!
 //! A machine has a row from before the provider is asked to create it until the provider no longer lists it. The leader
 //! makes the calls and decides when a pool grows or shrinks.

@@ -1,4 +1,4 @@
-//! Recent versions of keys, and the revisions that etcd clients see (decision 0043).
+//! Recent versions of keys, and the revisions that etcd clients see (docs/design/datastores.md).
 //!
 //! Each change is one row with the key's previous and current entry. An earlier version is found by following `previous`
 //! back from the present entry, or from the key's next deletion.

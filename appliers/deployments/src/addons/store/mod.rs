@@ -1,4 +1,4 @@
-//! The keys through which the Patroni members of a database elect their primary (decision 0057).
+//! The keys through which the Patroni members of a database elect their primary (docs/design/app-data.md).
 //!
 //! The leader serves them. Decisions go into the log, whereas renewals and WAL positions stay in its memory, so a database that
 //! works writes nothing. A new leader gives every key its full time to live.

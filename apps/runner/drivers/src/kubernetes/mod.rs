@@ -1,4 +1,4 @@
-//! The Kubernetes driver: an instance is a pod that never restarts (decision 0044).
+//! The Kubernetes driver: an instance is a pod that never restarts (docs/design/scheduling.md).
 //!
 //! Kubernetes has all state that matters, so another server can take over at any time. The driver lists and watches the pods with
 //! its scope label, and touches no other object. The directory of an instance has only a copy of its log, and how it ended.

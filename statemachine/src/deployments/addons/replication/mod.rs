@@ -1,4 +1,4 @@
-//! Replicated PostgreSQL (decision 0057).
+//! Replicated PostgreSQL (docs/design/app-data.md).
 //!
 //! A [`Group`] is the add-on's service app and two more apps, each of which runs Patroni with a directory of its own. Patroni
 //! decides who is the primary. It keeps that decision in the group's keys, from which the routes follow.
