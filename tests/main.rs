@@ -65,6 +65,7 @@ mod prometheus;
 mod pushes;
 mod recovery;
 mod registry;
+mod relays;
 mod renewal;
 mod replacement;
 mod resolving;

@@ -8,6 +8,7 @@ pub(crate) mod channel;
 mod commit_notify;
 pub(crate) mod frame;
 mod lazy_replication;
+mod liveness;
 mod log_throttle;
 pub(crate) mod network;
 pub(crate) mod server;
@@ -64,6 +65,7 @@ pub(crate) struct Peers {
     /// The holds on log entries for members that are being sent a snapshot.
     pub(crate) holds: Holds,
     services: streams::Services,
+    monitors: liveness::Monitors,
 }
 
 /// How far the transfer of a snapshot is.
@@ -112,6 +114,7 @@ impl Peers {
             refused_here: LogThrottle::default(),
             holds: Holds::default(),
             services: streams::Services::default(),
+            monitors: liveness::Monitors::default(),
         })
     }
 
@@ -185,10 +188,12 @@ impl Peers {
             from: self.me,
             to: target,
         };
-        // The receiver of a snapshot may wait for its disk, and should not have to start over.
         let timeout = match lane {
-            Lane::Snapshot => transfer::FRAME_DEADLINE,
-            _ => net::UNACKNOWLEDGED_TIMEOUT,
+            // The receiver of a snapshot may wait for its disk, and should not have to start over.
+            Lane::Snapshot => Some(transfer::FRAME_DEADLINE),
+            // The reader of a stream may pause for any time. See `liveness`.
+            Lane::Service => None,
+            Lane::Control | Lane::Log | Lane::Forward | Lane::Join => Some(net::UNACKNOWLEDGED_TIMEOUT),
         };
         let connect = async {
             let (mut read, mut write) = self.net.dial(&node.peer, timeout).await?;

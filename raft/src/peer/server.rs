@@ -70,7 +70,7 @@ async fn serve_connection(core: Arc<NodeCore>, read: ReadHalf, write: WriteHalf,
         Err(_) => return tracing::debug!(%from, "peer handshake timed out"),
     };
     if hello.lane == Lane::Service {
-        if let Err(error) = streams::serve(&core, read, write).await {
+        if let Err(error) = streams::serve(&core, hello.from, read, write).await {
             tracing::debug!(%from, node = hello.from, %error, "peer stream closed");
         }
         return;

@@ -4,8 +4,10 @@
 //! one: a byte with the length of the name, and the name. The answer is one byte: whether there is such a service.
 
 use super::frame::{self, Lane};
+use super::liveness::Monitor;
 use crate::node::core::NodeCore;
 use crate::platform::net::{ReadHalf, WriteHalf};
+use crate::types::PeerNode;
 use onward_node::BoxFuture;
 use onward_statemachine::NodeId;
 use std::collections::BTreeMap;
@@ -51,18 +53,31 @@ impl Streams {
     /// # Errors
     /// Where the node is no member, cannot be reached, or has no such service, as one of an earlier release.
     pub async fn open(&self, node: NodeId, service: &str) -> io::Result<Stream> {
-        let member = self.0.members().into_iter().find(|(id, _)| *id == node.0);
-        let (_, address) = member.ok_or_else(|| error(node, "is not a member of this cluster"))?;
+        let address =
+            address_of(&self.0, node.0).ok_or_else(|| error(node, "is not a member of this cluster"))?;
         let connected = self.0.peers.dial(node.0, &address, Lane::Service).await;
         let (mut read, mut write) =
             connected.map_err(|why| error(node, &format!("is unreachable: {why}")))?;
         let length = u8::try_from(service.len()).map_err(io::Error::other)?;
         frame::send(&mut write, &[&[length], service.as_bytes()].concat()).await?;
         match tokio::time::timeout(FIND_DEADLINE, read.read_u8()).await?? {
-            FOUND => Ok(tokio::io::join(read, write)),
+            FOUND => Ok(monitored(
+                &Monitor::of(&self.0.peers, node.0, &address),
+                read,
+                write,
+            )),
             _ => Err(error(node, &format!("does not provide the service `{service}`"))),
         }
     }
+}
+
+fn address_of(core: &NodeCore, node: u64) -> Option<PeerNode> {
+    let member = core.members().into_iter().find(|(id, _)| *id == node);
+    member.map(|(_, address)| address)
+}
+
+fn monitored(monitor: &Arc<Monitor>, read: ReadHalf, write: WriteHalf) -> Stream {
+    tokio::io::join(Box::new(monitor.guard(read)), Box::new(monitor.guard(write)))
 }
 
 fn error(node: NodeId, what: &str) -> io::Error {
@@ -70,7 +85,12 @@ fn error(node: NodeId, what: &str) -> io::Error {
 }
 
 /// Serves a stream on the threads for bulk work.
-pub(super) async fn serve(core: &NodeCore, mut read: ReadHalf, mut write: WriteHalf) -> io::Result<()> {
+pub(super) async fn serve(
+    core: &NodeCore,
+    from: u64,
+    mut read: ReadHalf,
+    mut write: WriteHalf,
+) -> io::Result<()> {
     let find = async {
         let length = read.read_u8().await?;
         let mut name = vec![0; length.into()];
@@ -79,8 +99,11 @@ pub(super) async fn serve(core: &NodeCore, mut read: ReadHalf, mut write: WriteH
     };
     let found = tokio::time::timeout(FIND_DEADLINE, find).await??;
     frame::send(&mut write, &[found.is_some().into()]).await?;
-    match found {
-        Some(serve) => core.tasks().aside(serve(tokio::io::join(read, write))).await,
-        None => Ok(()),
-    }
+    let Some(serve) = found else { return Ok(()) };
+    let stream = match address_of(core, from) {
+        Some(address) => monitored(&Monitor::of(&core.peers, from, &address), read, write),
+        // This node has not yet learned of a new member. TCP's own timeouts apply.
+        None => tokio::io::join(read, write),
+    };
+    core.tasks().aside(serve(stream)).await
 }

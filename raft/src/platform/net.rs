@@ -1,7 +1,7 @@
 //! Streams between peers behind a trait: TCP in production, a simulated network in simulation.
 
 use nix::sys::socket::setsockopt;
-use nix::sys::socket::sockopt::{KeepAlive, TcpKeepIdle, TcpKeepInterval, TcpUserTimeout};
+use nix::sys::socket::sockopt::{KeepAlive, TcpKeepCount, TcpKeepIdle, TcpKeepInterval, TcpUserTimeout};
 use onward_node::BoxFuture;
 use std::io;
 use std::net::SocketAddr;
@@ -14,11 +14,12 @@ pub(crate) type WriteHalf = Box<dyn AsyncWrite + Send + Sync + Unpin>;
 
 /// Opens streams between addresses.
 pub(crate) trait Net: Send + Sync + 'static {
-    /// Connects to `host:port`. The stream ends if sent data stay unacknowledged for `timeout`.
+    /// Connects to `host:port`. The stream ends if sent data stay unacknowledged, or the other end reads nothing, for
+    /// `timeout`.
     fn dial<'a>(
         &'a self,
         address: &'a str,
-        timeout: Duration,
+        timeout: Option<Duration>,
     ) -> BoxFuture<'a, io::Result<(ReadHalf, WriteHalf)>>;
     /// Listens on `host:port`.
     fn listen<'a>(&'a self, address: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listen>>>;
@@ -43,20 +44,24 @@ pub(crate) const UNACKNOWLEDGED_TIMEOUT: Duration = Duration::from_secs(3);
 pub(crate) struct Tcp;
 
 /// TCP probes the other end after this long without data, and then at this interval. A machine that restarted answers
-/// that it does not know the connection; without the probe, a caller could wait for its answer for ever. A silent one
-/// is given up after the timeout of the stream (tcp(7), `TCP_USER_TIMEOUT`).
+/// that it does not know the connection; without the probe, a caller could wait for its answer for ever. An
+/// unresponsive one is given up after the timeout of the stream (tcp(7), `TCP_USER_TIMEOUT`), or else after [`PROBES`].
 const SILENCE: Duration = Duration::from_secs(1);
+const PROBES: u32 = 3;
 
-fn prepare(stream: &TcpStream, timeout: Duration) -> io::Result<()> {
+fn prepare(stream: &TcpStream, timeout: Option<Duration>) -> io::Result<()> {
     stream.set_nodelay(true)?;
-    setsockopt(stream, TcpUserTimeout, &(timeout.as_millis() as u32))?;
+    if let Some(timeout) = timeout {
+        setsockopt(stream, TcpUserTimeout, &(timeout.as_millis() as u32))?;
+    }
+    setsockopt(stream, TcpKeepCount, &PROBES)?;
     setsockopt(stream, TcpKeepIdle, &(SILENCE.as_secs() as u32))?;
     setsockopt(stream, TcpKeepInterval, &(SILENCE.as_secs() as u32))?;
     setsockopt(stream, KeepAlive, &true)?;
     Ok(())
 }
 
-fn halves(stream: TcpStream, timeout: Duration) -> io::Result<(ReadHalf, WriteHalf)> {
+fn halves(stream: TcpStream, timeout: Option<Duration>) -> io::Result<(ReadHalf, WriteHalf)> {
     prepare(&stream, timeout)?;
     let (read, write) = stream.into_split();
     Ok((Box::new(read), Box::new(write)))
@@ -66,7 +71,7 @@ impl Net for Tcp {
     fn dial<'a>(
         &'a self,
         address: &'a str,
-        timeout: Duration,
+        timeout: Option<Duration>,
     ) -> BoxFuture<'a, io::Result<(ReadHalf, WriteHalf)>> {
         Box::pin(async move { halves(TcpStream::connect(address).await?, timeout) })
     }
@@ -80,7 +85,8 @@ impl Listen for TcpListener {
     fn accept(&self) -> BoxFuture<'_, io::Result<(ReadHalf, WriteHalf, SocketAddr)>> {
         Box::pin(async move {
             let (stream, from) = TcpListener::accept(self).await?;
-            let (read, write) = halves(stream, UNACKNOWLEDGED_TIMEOUT)?;
+            // Only the end that dialed knows the connection's purpose yet, and only that end can replace it.
+            let (read, write) = halves(stream, None)?;
             Ok((read, write, from))
         })
     }
@@ -96,16 +102,17 @@ mod tests {
     use nix::sys::socket::getsockopt;
 
     #[tokio::test]
-    async fn both_ends_of_a_stream_give_up_what_is_not_taken() {
+    async fn idle_streams_are_probed_with_and_without_a_timeout() {
         let listener = TcpListener::bind("127.0.0.1:0").await.expect("listens");
         let address = listener.local_addr().expect("an address");
-        let (dialled, taken) = tokio::join!(TcpStream::connect(address), listener.accept());
-        for stream in [dialled.expect("connects"), taken.expect("accepts").0] {
-            prepare(&stream, UNACKNOWLEDGED_TIMEOUT).expect("options are set");
+        for timeout in [Some(UNACKNOWLEDGED_TIMEOUT), None] {
+            let stream = TcpStream::connect(address).await.expect("connects");
+            prepare(&stream, timeout).expect("options are set");
             let bound = getsockopt(&stream, TcpUserTimeout).expect("is read");
-            assert_eq!(u128::from(bound), UNACKNOWLEDGED_TIMEOUT.as_millis());
+            assert_eq!(u128::from(bound), timeout.unwrap_or_default().as_millis());
             assert!(stream.nodelay().expect("is read"));
             assert!(getsockopt(&stream, KeepAlive).expect("is read"));
+            assert_eq!(getsockopt(&stream, TcpKeepCount).expect("is read"), PROBES);
             let idle = getsockopt(&stream, TcpKeepIdle).expect("is read");
             assert_eq!(u64::from(idle), SILENCE.as_secs());
         }

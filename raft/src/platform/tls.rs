@@ -141,7 +141,7 @@ impl Encrypted {
         (Box::new(read), Box::new(write))
     }
 
-    async fn connect(&self, address: &str, timeout: Duration) -> io::Result<(ReadHalf, WriteHalf)> {
+    async fn connect(&self, address: &str, timeout: Option<Duration>) -> io::Result<(ReadHalf, WriteHalf)> {
         let began = (self.tls.era)();
         let (read, write) = self.net.dial(address, timeout).await?;
         let connector = TlsConnector::from(self.tls.client.clone());
@@ -175,7 +175,7 @@ impl Net for Encrypted {
     fn dial<'a>(
         &'a self,
         address: &'a str,
-        timeout: Duration,
+        timeout: Option<Duration>,
     ) -> BoxFuture<'a, io::Result<(ReadHalf, WriteHalf)>> {
         Box::pin(self.connect(address, timeout))
     }

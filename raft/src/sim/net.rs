@@ -406,7 +406,7 @@ impl Net for MachineNet {
     fn dial<'a>(
         &'a self,
         address: &'a str,
-        _patience: Duration,
+        _timeout: Option<Duration>,
     ) -> BoxFuture<'a, io::Result<(ReadHalf, WriteHalf)>> {
         Box::pin(self.connect(address))
     }
