@@ -4,7 +4,9 @@
 //! resumed cluster needs. A node that dies is not restarted, so that its end can be looked into.
 
 mod agents;
+mod ports;
 mod secure;
+mod settings;
 
 use crate::config::{self, Config};
 use crate::ports::PORTS;
@@ -14,10 +16,10 @@ use clap::Args;
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use onward_access::Keys;
+use ports::PortPlan;
 use secure::Access;
 use serde::Serialize;
 use std::collections::BTreeMap;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
@@ -45,6 +47,9 @@ pub struct Flags {
     /// for the ingress. Each additional node adds 100. The agents use the ports from +10 to +39.
     #[arg(long, value_name = "PORT")]
     base_port: Option<u16>,
+    /// Set a value in the configuration file of each new node, such as `peer.election_ms=1000`; repeatable
+    #[arg(long = "set", value_name = "KEY=VALUE")]
+    settings: Vec<String>,
     /// Print only a single line of JSON, when all nodes are ready
     #[arg(long)]
     json: bool,
@@ -63,10 +68,6 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long apps may take to stop.
 const APP_GRACE: Duration = Duration::from_secs(5);
 const BASE_PORT: u16 = 7400;
-/// The ports from which `--base-port 0` picks.
-const FREE_PORTS: std::ops::Range<u16> = 20_000..32_000;
-/// How many ports a cluster reserves: those of seven nodes, the one that it holds, and some that other programs may use.
-const PORTS_EACH: u16 = 75;
 
 #[derive(Debug, Serialize)]
 struct Announcement<'a> {
@@ -149,6 +150,11 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
                  directory",
                 dir.display()
             );
+            ensure!(
+                flags.settings.is_empty(),
+                "--set: the cluster in {} already exists; edit onward.toml in each node's directory instead",
+                dir.display()
+            );
             let base = nodes[0].config.http.listen.port();
             ensure!(
                 flags.base_port.is_none_or(|wanted| wanted == base),
@@ -156,8 +162,9 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
                  resume it",
                 dir.display()
             );
-            let held = PortRange::claim_again(base);
-            (nodes, held)
+            let mut ports = PortPlan::resume(&nodes[0].config);
+            nodes.iter().try_for_each(|node| ports.keep(&node.config))?;
+            (nodes, ports)
         }
     };
     for node in &nodes {
@@ -170,7 +177,7 @@ async fn run_in(dir: &Path, flags: &Flags, signals: &mut crate::Signals) -> anyh
             })
             .with_context(|| format!("cannot restrict the permissions of {}", node.dir.display()))?;
     }
-    let configs = agents::lay_out(dir, &nodes[0].config, flags, ports.as_mut())?;
+    let configs = agents::lay_out(dir, &nodes[0].config, flags, &mut ports)?;
     let mut children = Vec::new();
     let started = tokio::select! {
         started = start(dir, &nodes, &configs, &mut children, flags.json) => Some(started),
@@ -341,21 +348,13 @@ fn resume(dir: &Path) -> anyhow::Result<Vec<Node>> {
     Ok(nodes)
 }
 
-/// Writes the configuration of each node of a new cluster; also returns the port range, if ports were picked at random.
-fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortRange>)> {
+/// Writes the configuration of each node of a new cluster.
+fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, PortPlan)> {
     let count = flags.nodes.unwrap_or(1);
-    let base = flags.base_port.unwrap_or(BASE_PORT);
-    let mut ports = (base == 0).then(PortRange::claim).transpose()?;
+    let mut ports = PortPlan::new(flags.base_port.unwrap_or(BASE_PORT));
     let mut configs = Vec::new();
     for id in 1..=count {
         let offset = u16::try_from(100 * (id - 1)).expect("at most 7 nodes");
-        let mut port = |plus: u16| match &mut ports {
-            Some(ports) => ports.next(),
-            None => base
-                .checked_add(offset + plus)
-                .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)))
-                .with_context(|| format!("--base-port {base}: node {id} would need a port above 65535")),
-        };
         let mut config = Config {
             cluster: "dev".to_owned(),
             node_id: Some(id),
@@ -366,7 +365,11 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
         config.zeo.create = true;
         config.boot.tang_on_loopback = true;
         for of in PORTS {
-            *(of.setting)(&mut config) = port(of.offset)?;
+            *(of.setting)(&mut config) = ports.port(offset + of.offset)?;
+        }
+        for assignment in &flags.settings {
+            let key = assignment.split('=').next().unwrap_or_default();
+            config = settings::with_setting(&config, assignment).with_context(|| format!("--set {key}"))?;
         }
         configs.push(config);
     }
@@ -403,57 +406,6 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, Option<PortR
         nodes.push(Node { id, dir, config });
     }
     Ok((nodes, ports))
-}
-
-/// A run of ports of loopback that no other `onward dev` uses, below those that Linux gives to outgoing connections. The
-/// first of them is bound for as long as this is held, so that they stay this cluster's while a node of it is down.
-struct PortRange {
-    _claim: TcpListener,
-    rest: std::ops::Range<u16>,
-}
-
-impl PortRange {
-    fn claim() -> anyhow::Result<Self> {
-        let runs = (FREE_PORTS.len() / usize::from(PORTS_EACH)) as u128;
-        for _ in 0..1000 {
-            let drawn = (uuid::Uuid::new_v4().as_u128() % runs) as u16;
-            if let Some(ports) = PortRange::claim_run(drawn) {
-                return Ok(ports);
-            }
-        }
-        bail!(
-            "cannot choose ports automatically (--base-port 0): no free block of {PORTS_EACH} ports in the \
-             range {FREE_PORTS:?}"
-        )
-    }
-
-    /// The range that a cluster got when it was laid out; `None` if its ports were set explicitly, or others have them
-    /// now.
-    fn claim_again(port: u16) -> Option<Self> {
-        let drawn = FREE_PORTS.contains(&port).then(|| port - FREE_PORTS.start)?;
-        // The first port of a range is never given to a node: a node that has it was configured explicitly.
-        (drawn % PORTS_EACH != 0).then(|| PortRange::claim_run(drawn / PORTS_EACH))?
-    }
-
-    fn claim_run(number: u16) -> Option<Self> {
-        let first = FREE_PORTS.start + number * PORTS_EACH;
-        let claim = TcpListener::bind((Ipv4Addr::LOCALHOST, first)).ok()?;
-        Some(PortRange {
-            _claim: claim,
-            rest: first + 1..first + PORTS_EACH,
-        })
-    }
-
-    /// The next port that is free for TCP and UDP.
-    fn next(&mut self) -> anyhow::Result<SocketAddr> {
-        let mut addresses = self
-            .rest
-            .by_ref()
-            .map(|port| SocketAddr::from((Ipv4Addr::LOCALHOST, port)));
-        let free =
-            addresses.find(|address| TcpListener::bind(address).is_ok() && UdpSocket::bind(address).is_ok());
-        free.context("--base-port 0: not enough free ports; try again or specify a base port")
-    }
 }
 
 fn spawn(name: String, command: &'static str, dir: &Path, data_dir: &Path) -> anyhow::Result<Process> {
@@ -553,21 +505,5 @@ async fn stop(mut children: Vec<Process>) {
         if let Err(error) = onward_appliers_deployments::stop_instances(data_dir, APP_GRACE).await {
             tracing::warn!(%error, "cannot stop the apps of {name}");
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn ports_that_were_chosen_are_left_to_their_nodes() {
-        assert!(PortRange::claim_again(FREE_PORTS.start + 3 * PORTS_EACH).is_none());
-        assert!(PortRange::claim_again(BASE_PORT).is_none());
-    }
-
-    #[test]
-    fn a_run_has_a_port_for_each_server_of_seven_nodes() {
-        assert!(7 * PORTS.len() < usize::from(PORTS_EACH));
     }
 }

@@ -7,13 +7,14 @@ use bytes::Bytes;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
+use onward_ports::Reservation;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use serde::{Deserialize, Serialize};
 use std::fs::File;
 use std::io::{BufRead, BufReader};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
@@ -377,7 +378,9 @@ fn first_line(stdout: std::process::ChildStdout) -> Result<String> {
 
 async fn start_etcd(kind: Kind, program: &Path, nodes: usize, dir: &Path) -> Result<System> {
     let started = Instant::now();
-    let ports = free_ports(2 * nodes)?;
+    let reserved = (0..2 * nodes).map(|_| Reservation::loopback());
+    let reserved = reserved.collect::<Result<Vec<_>, _>>()?;
+    let ports = Vec::from_iter(reserved.iter().map(Reservation::port));
     let (client_ports, peer_ports) = ports.split_at(nodes);
     let member = |index: usize| format!("node{index}=http://127.0.0.1:{}", peer_ports[index]);
     let cluster: Vec<String> = (0..nodes).map(member).collect();
@@ -452,15 +455,4 @@ async fn wait_for_write(endpoint: SocketAddr, deadline: Instant) -> Result<()> {
             _ => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }
-}
-
-/// Ports that were free a moment ago. Whoever takes one in between makes the start fail, with a message.
-fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let listeners: Vec<TcpListener> = (0..count)
-        .map(|_| TcpListener::bind(("127.0.0.1", 0)))
-        .collect::<Result<_, _>>()?;
-    listeners
-        .iter()
-        .map(|listener| Ok(listener.local_addr()?.port()))
-        .collect()
 }

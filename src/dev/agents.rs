@@ -1,6 +1,6 @@
 //! The agents of `onward dev`. Each is a builder and has an ingress.
 
-use super::{Flags, PortRange, Process, READY_TIMEOUT, spawn, wait_ready};
+use super::{Flags, PortPlan, Process, READY_TIMEOUT, spawn, wait_ready};
 use crate::config::Config;
 use crate::http::local;
 use crate::private;
@@ -10,7 +10,7 @@ use onward_api::client::{Client, hash_digits, new_secret};
 use onward_api::wire::nodes::Invite;
 use onward_api::wire::settings::Change;
 use serde::Serialize;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -39,7 +39,7 @@ pub fn lay_out(
     dir: &Path,
     server: &Config,
     flags: &Flags,
-    mut ports: Option<&mut PortRange>,
+    ports: &mut PortPlan,
 ) -> anyhow::Result<Vec<Agent>> {
     let mut agents = Vec::new();
     for index in 0.. {
@@ -50,20 +50,7 @@ pub fn lay_out(
             if index >= flags.agents.unwrap_or(0) {
                 break;
             }
-            let mut port = |plus: u16| match &mut ports {
-                Some(ports) => ports.next(),
-                None => {
-                    let port = server
-                        .http
-                        .listen
-                        .port()
-                        .checked_add(FIRST_PORT + 3 * index + plus);
-                    Ok(SocketAddr::from((
-                        Ipv4Addr::LOCALHOST,
-                        port.context("--base-port: the agents would need a port above 65535")?,
-                    )))
-                }
-            };
+            let mut port = |plus: u16| ports.port(FIRST_PORT + 3 * index + plus);
             let mut config = onward_agent::Config {
                 data_dir: dir.join("data"),
                 listen: Some(port(0)?),

@@ -120,8 +120,7 @@ fn a_database_runs_on_an_agent() {
 
 #[test]
 fn a_database_is_restored_on_another_node_under_its_running_app() {
-    let cluster =
-        Cluster::start_with_keys(3).restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 6"));
+    let cluster = Cluster::start_with_quick_failover(3, 6);
     let clone = Clone::new();
     told(&cluster, "addon add shop postgres");
     clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));

@@ -369,10 +369,7 @@ fn a_rollback_and_a_renamed_service_expose_nothing() {
     );
     project.ok("compose up");
 
-    let port = std::net::TcpListener::bind("127.0.0.1:0")
-        .and_then(|it| it.local_addr())
-        .expect("a port")
-        .port();
+    let [port] = crate::support::free_ports().map(|address| address.port());
     project.write(
         "compose.yaml",
         &file(

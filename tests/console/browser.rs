@@ -1,7 +1,6 @@
 //! Chromium, driven by WebDriver as a person would: by the words on buttons, links and labels.
 
 use crate::support::command::said;
-use crate::support::engine::network_lock;
 use crate::support::{Process, TIMEOUT, eventually, free_ports, http_client};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -38,14 +37,10 @@ pub struct Browser {
     session: String,
     _driver: Process,
     _folder: tempfile::TempDir,
-    _network: std::fs::File,
 }
 
 impl Browser {
     pub fn start() -> Browser {
-        // Chromium breaks off its requests whenever an interface comes or goes.
-        let network = network_lock();
-        network.lock().expect("it can be locked");
         let ([address], folder) = (free_ports(), tempfile::tempdir().expect("a folder"));
         let driver = Command::new("chromedriver")
             .arg(format!("--port={}", address.port()))
@@ -91,7 +86,6 @@ impl Browser {
             session: format!("http://{address}/session/{id}"),
             _driver: driver,
             _folder: folder,
-            _network: network,
         }
     }
 

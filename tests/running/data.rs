@@ -13,7 +13,7 @@ fn backups(cluster: &Cluster, app: &str) -> Vec<u64> {
 
 #[test]
 fn data_come_back_move_and_outlive_their_node() {
-    let cluster = Cluster::start(3).restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 4"));
+    let cluster = Cluster::start_with_quick_failover(3, 4);
     let source = Source::new();
     declare(&cluster, "web", &[RUN, "backup: {keep: 2, failover: true}"]);
     source.deploy(&cluster, "web");

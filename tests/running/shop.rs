@@ -10,8 +10,7 @@ use std::process::Command;
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn the_shop_runs_after_one_push_and_outlives_its_node() {
-    let cluster =
-        Cluster::start_with_keys(3).restart_with(|text| text.replace("[apps]", "[apps]\nlost_after_s = 6"));
+    let cluster = Cluster::start_with_quick_failover(3, 6);
     let clone = Clone::of_directory("examples/shop");
     let output = clone.git(&format!("push {}/git/shop main", cluster.nodes[0].http));
     assert!(output.contains("shop.localhost"), "{output}");

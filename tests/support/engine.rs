@@ -12,16 +12,10 @@ use std::process::{Command, Output, Stdio};
 pub const DOCKERFILE: &str = "FROM scratch\nCOPY busybox /bin/busybox\nCOPY busybox /bin/sh\nCOPY busybox /bin/httpd\nCOPY index.html /www/index.html\n\
                               EXPOSE 8000\nSTOPSIGNAL SIGKILL\nCMD [\"/bin/busybox\", \"httpd\", \"-f\", \"-p\", \"8000\", \"-h\", \"/www\"]\n";
 
-/// A file that engines lock together, since their bridges come and go. Who needs the machine's network to stay as it is locks it alone.
-pub fn network_lock() -> File {
-    File::create(concat!(env!("CARGO_TARGET_TMPDIR"), "/network.lock")).expect("writable")
-}
-
 pub struct Engine {
     process: Option<Process>,
     dir: tempfile::TempDir,
     is_podman: bool,
-    _network: File,
 }
 
 impl Engine {
@@ -37,13 +31,10 @@ impl Engine {
 
     fn start_one(is_podman: bool) -> Engine {
         let dir = tempfile::tempdir().expect("a temporary directory");
-        let network = network_lock();
-        network.lock_shared().expect("it can be locked");
         let mut engine = Engine {
             process: None,
             dir,
             is_podman,
-            _network: network,
         };
         engine.run();
         engine

@@ -22,7 +22,6 @@ pub use ports::free_ports;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
@@ -35,6 +34,9 @@ pub const ONWARD: &str = match option_env!("ONWARD_BINARY") {
 
 /// How long anything may take that the test waits for. Generous: it bounds a hang, it does not measure.
 pub const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Flags of `onward dev` that keep a busy machine from causing elections. A real failover then takes about four seconds.
+pub const PATIENT_ELECTIONS: [&str; 2] = ["--set", "peer.election_ms=1000"];
 
 /// One node of the cluster, as `onward dev --json` announces it.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -105,13 +107,6 @@ pub struct Cluster {
     pub http: reqwest::blocking::Client,
     /// Extra environment variables of its nodes.
     environment: Vec<(String, String)>,
-    ports: Option<TcpListener>,
-}
-
-/// Takes over the claim of a stopped `onward dev` on its ports, so that another test cannot get them during a restart.
-fn claim_ports(first_url: &str) -> Option<TcpListener> {
-    let port: u16 = first_url.rsplit(':').next()?.parse().ok()?;
-    TcpListener::bind(("127.0.0.1", port - 1)).ok()
 }
 
 impl Cluster {
@@ -141,7 +136,28 @@ impl Cluster {
         Cluster::launch(dir, &arguments, environment.iter().map(owned).collect())
     }
 
+    /// As [`Cluster::start_with_keys`], for a test of failure detection: elections have their default timeout, and a node is
+    /// lost after this many seconds.
+    pub fn start_with_quick_failover(count: usize, lost_after_s: u64) -> Cluster {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let setting = format!("apps.lost_after_s={lost_after_s}");
+        let arguments = [
+            "--nodes",
+            &count.to_string(),
+            "--base-port",
+            "0",
+            "--set",
+            &setting,
+        ];
+        Cluster::run_dev(dir, &arguments, Vec::new())
+    }
+
+    /// Creates a cluster with these flags of `onward dev`.
     pub fn launch(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {
+        Cluster::run_dev(dir, &[&PATIENT_ELECTIONS, arguments].concat(), environment)
+    }
+
+    fn run_dev(dir: tempfile::TempDir, arguments: &[&str], environment: Vec<(String, String)>) -> Cluster {
         let mut dev = Command::new(ONWARD)
             .envs(environment.iter().cloned())
             .args(["dev", "--json", "--dir"])
@@ -173,7 +189,6 @@ impl Cluster {
             agents: announcement.agents,
             http,
             environment,
-            ports: None,
         }
     }
 
@@ -185,7 +200,6 @@ impl Cluster {
     /// As [`Cluster::restart`], with other configurations.
     pub fn restart_with(mut self, edit: impl Fn(&str) -> String) -> Cluster {
         self.stop();
-        let ports = self.ports.take().or_else(|| claim_ports(&self.nodes[0].http));
         for node in &self.nodes {
             let path = node.dir.join("onward.toml");
             let text = std::fs::read_to_string(&path).expect("a configuration");
@@ -193,9 +207,7 @@ impl Cluster {
         }
         let dir = std::mem::replace(&mut self.dir, tempfile::tempdir().expect("a temporary directory"));
         let environment = std::mem::take(&mut self.environment);
-        let mut cluster = Cluster::launch(dir, &[], environment);
-        cluster.ports = ports;
-        cluster
+        Cluster::run_dev(dir, &[], environment)
     }
 
     /// Stops all nodes that still run.
@@ -203,6 +215,7 @@ impl Cluster {
         if matches!(self.dev.try_wait(), Ok(None)) {
             signal(self.dev.id(), nix::sys::signal::Signal::SIGTERM);
             let _ = self.dev.wait();
+            ports::keep_ports(self.dir.path());
         }
     }
 

@@ -1,7 +1,7 @@
 //! A cluster that requires access, and has keys that seal secrets.
 
 use super::command::{run, said};
-use super::{ONWARD, signal};
+use super::{ONWARD, PATIENT_ELECTIONS, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::fs::{self, Permissions};
@@ -14,7 +14,6 @@ pub struct Secure {
     dev: Child,
     pub dir: tempfile::TempDir,
     pub announced: Value,
-    ports: Option<std::net::TcpListener>,
 }
 
 impl Drop for Secure {
@@ -50,22 +49,16 @@ impl Secure {
     pub fn start(count: usize) -> Secure {
         let dir = open_folder();
         let count = count.to_string();
-        let (dev, announced) = start(dir.path(), &["--secure", "--nodes", &count, "--base-port", "0"]);
-        Secure {
-            dev,
-            dir,
-            announced,
-            ports: None,
-        }
+        let arguments = ["--secure", "--nodes", &count, "--base-port", "0"];
+        let (dev, announced) = start(dir.path(), &[&arguments[..], &PATIENT_ELECTIONS].concat());
+        Secure { dev, dir, announced }
     }
 
     /// Stops all nodes, and starts them with other settings.
     pub fn restart_with(&mut self, edit: impl Fn(&str) -> String) {
         signal(self.dev.id(), Signal::SIGTERM);
         self.dev.wait().expect("it ends");
-        if self.ports.is_none() {
-            self.ports = super::claim_ports(self.text("/nodes/0/http"));
-        }
+        super::ports::keep_ports(self.dir.path());
         for node in self.announced["nodes"].as_array().expect("nodes") {
             let file = Path::new(node["dir"].as_str().expect("a path")).join("onward.toml");
             let text = fs::read_to_string(&file).expect("readable");

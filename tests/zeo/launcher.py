@@ -1,7 +1,9 @@
 """Start and stop the server under test, for the tests that need servers of their own."""
 
+import errno
 import json
 import os
+import random
 import shlex
 import shutil
 import socket
@@ -95,10 +97,24 @@ def onward(options: Options) -> list[str]:
 LAUNCHERS: dict[str, Launcher] = {"onward": onward, "stock": stock}
 
 
+RESERVATIONS: list[socket.socket] = []
+
+
 def free_port(host: str) -> int:
-    """A port that nobody listens on."""
-    with socket.create_server((host, 0)) as listener:
-        return listener.getsockname()[1]
+    """Reserve a free port until this process exits, with the socket name that libs/ports uses."""
+    while True:
+        port = random.randrange(20_000, 32_000)
+        name = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        try:
+            name.bind(f"\0onward-port-{port}")
+            socket.create_server((host, port)).close()
+        except OSError as error:
+            name.close()
+            if error.errno != errno.EADDRINUSE:
+                raise
+        else:
+            RESERVATIONS.append(name)
+            return port
 
 
 def accepts(address: tuple[str, int]) -> bool:

@@ -19,18 +19,14 @@ pub use proxy::{Passage, Shape};
 use anyhow::{Context, ensure};
 use bridge::Bridge;
 use firewall::{Firewall, Rule};
+use onward_ports::Reservation;
 use owner::{Processes, Senders};
 use proxy::Links;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use tokio::sync::Mutex;
-
-/// Where free ports of loopback are looked for.
-const FREE_PORTS: std::ops::Range<u16> = 16_000..20_000;
-/// A socket on this address reserves the same port of 127.0.0.1.
-const CLAIM_ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 255, 1);
 
 /// How nodes are kept apart.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -83,8 +79,8 @@ pub struct Network {
     links: Links,
     proxied: bool,
     processes: Processes,
-    /// The claims on the loopback ports of the nodes; see [`free_port`].
-    port_claims: Vec<TcpListener>,
+    /// The loopback ports of the nodes, which stay reserved while a node is down.
+    ports: Vec<Reservation>,
     /// Last, so that nodes leave before the bridge does.
     bridge: Option<Bridge>,
 }
@@ -116,7 +112,7 @@ impl Network {
             links: proxy::links(nodes),
             proxied: proxied || isolation == Isolation::Loopback,
             processes: Processes::new()?,
-            port_claims: Vec::new(),
+            ports: Vec::new(),
             bridge,
         };
         for node in 1..=nodes {
@@ -146,7 +142,8 @@ impl Network {
                 (place, addresses)
             }
             None => {
-                let mut free = || free_port(&mut self.port_claims);
+                let mut free =
+                    || Reservation::loopback().map(|reserved| self.ports.push_mut(reserved).address());
                 let addresses = Addresses {
                     http: free()?,
                     peer: free()?,
@@ -308,25 +305,6 @@ impl Network {
         }
         Ok(())
     }
-}
-
-/// A loopback port that is free for TCP and UDP, and stays reserved while its node is down.
-///
-/// The port is below the range of outgoing connections. Other clusters skip it, because a socket in `claims` holds the same
-/// port on another loopback address.
-fn free_port(claims: &mut Vec<TcpListener>) -> anyhow::Result<SocketAddr> {
-    for _ in 0..1000 {
-        let port = rand::random_range(FREE_PORTS);
-        let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
-        if let Ok(claim) = TcpListener::bind((CLAIM_ADDRESS, port))
-            && TcpListener::bind(address).is_ok()
-            && UdpSocket::bind(address).is_ok()
-        {
-            claims.push(claim);
-            return Ok(address);
-        }
-    }
-    anyhow::bail!("no port on loopback from {FREE_PORTS:?} is free for both TCP and UDP")
 }
 
 #[cfg(test)]

@@ -5,7 +5,7 @@ use crate::{Row, median, until};
 use anyhow::{Result, ensure};
 use serde_json::json;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::thread::sleep;
@@ -24,7 +24,8 @@ fn get(mut stream: TcpStream) -> Result<()> {
 
 /// The milliseconds from running the app's command until its first response.
 fn own_start(source: &Path) -> Result<f64> {
-    let address = TcpListener::bind("127.0.0.1:0")?.local_addr()?;
+    let reserved = onward_ports::Reservation::loopback()?;
+    let address = reserved.address();
     let start = Instant::now();
     let mut app = Command::new("sh");
     app.args(["-c", RUN])

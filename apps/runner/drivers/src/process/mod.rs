@@ -24,6 +24,7 @@ mod prepare;
 use crate::tracker::Tracker;
 use crate::{DriverError, Handle, InstanceId, Order, Status, local};
 use nix::sys::signal::{Signal, killpg};
+use onward_ports::Reservation;
 use onward_runner_host::data::Store;
 use onward_runner_host::environment::prepend_path;
 use onward_runner_host::files::write_durably;
@@ -41,7 +42,7 @@ use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
 use std::fs::{self, File};
-use std::net::{IpAddr, TcpListener};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::sync::{Mutex, OnceLock, PoisonError};
@@ -83,8 +84,8 @@ pub struct ProcessDriver {
     /// `CLUSTER/NODE/`: the prefix of this node's marks.
     scope: String,
     boot: String,
-    /// Held while an instance is given its port.
-    ports: Mutex<()>,
+    /// The ports of the instances that this process started, which may not listen yet. Locked while one is chosen.
+    ports: Mutex<Vec<Reservation>>,
     is_available: bool,
     tracker: Tracker,
     /// The running instances that the node's previous process started.
@@ -234,22 +235,26 @@ impl ProcessDriver {
                     fs::create_dir_all(&folder)
                         .map_err(DriverError::io(format!("cannot create {}", folder.display())))?;
                 }
-                let _alone = self.ports.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut ports = self.ports.lock().unwrap_or_else(PoisonError::into_inner);
                 let others = instances_in(&self.folder)
                     .into_iter()
                     .filter_map(|id| self.record(&id));
                 let given = others.filter(|other| other.boot == self.boot);
-                let given = given.map(|other| other.port).collect();
+                let given = BTreeSet::from_iter(given.map(|other| other.port));
+                ports.retain(|reserved| given.contains(&reserved.port()));
+                let reserved =
+                    Reservation::ephemeral(address.unwrap_or(self.address), |port| given.contains(&port))
+                        .map_err(DriverError::io("cannot find a free port"))?;
                 let record = Record {
                     scope: self.scope.clone(),
                     address,
-                    port: free_port(address.unwrap_or(self.address), &given)
-                        .map_err(DriverError::io("cannot find a free port"))?,
+                    port: reserved.port(),
                     boot: self.boot.clone(),
                     pid: None,
                     start_ticks: None,
                 };
                 self.write_record(id, &record)?;
+                ports.push(reserved);
                 record
             }
         };
@@ -517,20 +522,6 @@ fn inherited_mark(mark: &str) -> u64 {
         .iter()
         .fold(0, |sum, byte| sum << 8 | u64::from(*byte));
     1 << 62 | number >> 2
-}
-
-/// A free port that was not `given` to another instance, which may not listen yet.
-fn free_port(address: IpAddr, given: &BTreeSet<u16>) -> std::io::Result<u16> {
-    // Held until one is found, so that the system finds another each time.
-    let mut held = Vec::new();
-    loop {
-        let listener = TcpListener::bind((address, 0))?;
-        let port = listener.local_addr()?.port();
-        if !given.contains(&port) {
-            return Ok(port);
-        }
-        held.push(listener);
-    }
 }
 
 /// Sends a signal to every process group that one of these is in. A group is as old as its processes, and none but an

@@ -339,10 +339,3 @@ async fn a_former_members_instances_end_and_nothing_else_that_uses_the_data() {
     others[1].kill().unwrap();
     others[1].wait().unwrap();
 }
-
-#[test]
-fn no_port_is_given_twice() {
-    let given = (0..=u16::MAX).filter(|port| port % 10 != 1).collect();
-    let port = free_port([127, 0, 0, 1].into(), &given).unwrap();
-    assert_eq!(port % 10, 1);
-}

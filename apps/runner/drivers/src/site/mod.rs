@@ -17,6 +17,7 @@ use content::Content;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use onward_node::SiteResponses;
+use onward_ports::Reservation;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::processes;
@@ -170,9 +171,9 @@ impl SiteDriver {
         }
         let home = id.home(&self.folder);
         fs::create_dir_all(&home).map_err(DriverError::io(format!("cannot create {}", home.display())))?;
-        let taken = TcpListener::bind((address.unwrap_or(self.address), 0));
-        let taken = taken.and_then(|listener| listener.local_addr());
-        let listens = taken.map_err(DriverError::io("cannot find a free port"))?;
+        let reserved = Reservation::ephemeral(address.unwrap_or(self.address), |_| false)
+            .map_err(DriverError::io("cannot find a free port"))?;
+        let listens = reserved.address();
         let record = Record {
             earlier: self.earlier(id, &site),
             site,
