@@ -52,6 +52,9 @@ const NIGHTLY_AGENTS: [&[&str]; 6] = [
     &["clock", "power", "agent-pause"],
 ];
 
+/// The fault that only the `deploy` workload can meet.
+const NIGHTLY_DEPLOY: &[&str] = &["kill-on-start"];
+
 /// Every n-th combination, for one of the processes or machines that share a matrix. Once all are through, running the
 /// whole matrix over their directories gives the full table.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -100,7 +103,10 @@ pub fn nightly(seed: u64) -> Vec<Combination> {
         .iter()
         .chain(&NIGHTLY_AGENTS)
         .map(|nemeses| ("agents", nemeses));
-    let each = each.chain(agents).zip(seed..);
+    let each = each
+        .chain(agents)
+        .chain([("deploy", &NIGHTLY_DEPLOY)])
+        .zip(seed..);
     let each = each.map(|((workload, nemeses), seed)| combination(workload, nemeses, seed));
     each.collect()
 }
@@ -269,6 +275,7 @@ mod tests {
         let met: BTreeSet<_> = NIGHTLY
             .iter()
             .chain(&NIGHTLY_AGENTS)
+            .chain([&NIGHTLY_DEPLOY])
             .copied()
             .flatten()
             .copied()

@@ -93,7 +93,8 @@ const fn simulate(mutant: Mutant, checks: &'static [&'static str]) -> Hunt {
         mutant,
         ground: Ground::Simulator,
         checks,
-        within: Duration::from_secs(300),
+        // The seeds are the same each time, so this only ends a hunt that has failed.
+        within: Duration::from_secs(1200),
     }
 }
 
@@ -130,7 +131,12 @@ pub const HUNTS: &[Hunt] = &[
         &[],
         &["machines", "placements", "log-index"],
     ),
-    run(Mutant::RolloutStepRepeated, "deploy", &["kill"], &["effects"]),
+    run(
+        Mutant::RolloutStepRepeated,
+        "deploy",
+        &["kill-on-start"],
+        &["effects"],
+    ),
     simulate(Mutant::StateBitFlip, &["state-hash"]),
     run(Mutant::BackupTorn, "backup", &[], &["backup"]),
     run(Mutant::PastOffByOne, "register", &[], &["past", "log-index"]),

@@ -95,6 +95,7 @@ impl Runner<'_> {
         let mut rng = ChaCha8Rng::seed_from_u64(strike.draw);
         match strike.fault {
             Fault::Partition(shape) => self.partition(strike, shape, &mut rng).await,
+            Fault::KillOnStart => self.kill_on_start(strike, &mut rng).await,
             Fault::Rolling => self.upgrade(strike).await,
             Fault::Snapshot(hold) => self.hold_back(hold, &mut rng).await,
             Fault::Bitflip(count) => self.flip(strike, count, &mut rng).await,

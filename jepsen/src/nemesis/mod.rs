@@ -16,6 +16,7 @@ mod outcome;
 mod partition;
 mod plan;
 mod runner;
+mod starts;
 mod target;
 
 pub use agents::Cutoff;
@@ -87,10 +88,12 @@ pub enum Kind {
     AgentPartition,
     /// An agent's clock jumps, oscillates or drifts.
     AgentClock,
+    /// SIGKILL of a node that has just started an app's process.
+    KillOnStart,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 26] = [
+    pub const ALL: [Kind; 27] = [
         Kind::Kill,
         Kind::Pause,
         Kind::Restart,
@@ -117,6 +120,7 @@ impl Kind {
         Kind::AgentPause,
         Kind::AgentPartition,
         Kind::AgentClock,
+        Kind::KillOnStart,
     ];
     const DISK: [Kind; 6] = [
         Kind::Unsynced,
@@ -164,6 +168,7 @@ impl Kind {
             Kind::AgentPause => "agent-pause",
             Kind::AgentPartition => "agent-partition",
             Kind::AgentClock => "agent-clock",
+            Kind::KillOnStart => "kill-on-start",
         }
     }
 
@@ -196,6 +201,7 @@ impl Kind {
             Kind::AgentPause => "SIGSTOP of an agent, and SIGCONT seconds later",
             Kind::AgentPartition => "an agent is cut off from some or all servers",
             Kind::AgentClock => "an agent's clock jumps, oscillates or drifts",
+            Kind::KillOnStart => "SIGKILL of a node that has just started an app's process",
         }
     }
 
@@ -248,8 +254,9 @@ pub fn named(
     let mut kinds = Vec::new();
     for name in names {
         if name == "random" {
+            let suits_all_workloads = |kind: &Kind| !kind.targets_agents() && *kind != Kind::KillOnStart;
             let possible =
-                |kind: &Kind| !kind.targets_agents() && kind.obstacle(isolation, other_binary).is_none();
+                |kind: &Kind| suits_all_workloads(kind) && kind.obstacle(isolation, other_binary).is_none();
             let possible: Vec<Kind> = Kind::ALL.into_iter().filter(possible).collect();
             kinds.extend(compose(seed, &possible));
         } else {

@@ -75,6 +75,7 @@ pub enum Fault {
     AgentPause,
     AgentPartition(Cutoff),
     AgentClock(Time),
+    KillOnStart,
 }
 
 /// The target of a leadership transfer.
@@ -183,6 +184,7 @@ impl Fault {
             Fault::AgentPause => Kind::AgentPause,
             Fault::AgentPartition(_) => Kind::AgentPartition,
             Fault::AgentClock(_) => Kind::AgentClock,
+            Fault::KillOnStart => Kind::KillOnStart,
         }
     }
 }
@@ -280,6 +282,7 @@ fn fault(kind: Kind, rng: &mut ChaCha8Rng) -> Fault {
         Kind::OldCopy => Fault::OldCopy(one_of(rng, &[Target::Leader, Target::Follower])),
         Kind::EmptyDisk => Fault::EmptyDisk(one_of(rng, &[Target::Leader, Target::Follower])),
         Kind::Invite => Fault::Invite(one_of(rng, &[Target::Leader, Target::Follower])),
+        Kind::KillOnStart => Fault::KillOnStart,
         Kind::AgentKill => Fault::AgentKill,
         Kind::AgentPause => Fault::AgentPause,
         Kind::AgentPartition => Fault::AgentPartition(one_of(rng, &Cutoff::WEIGHTED)),
@@ -387,6 +390,7 @@ impl fmt::Display for Fault {
             Fault::OldCopy(target) => write!(f, "{target} is put back"),
             Fault::EmptyDisk(target) => write!(f, "{target} has an empty disk"),
             Fault::Invite(target) => write!(f, "{target} is invited"),
+            Fault::KillOnStart => write!(f, "a node that has just started a process"),
             Fault::AgentKill | Fault::AgentPause => write!(f, "an agent"),
             Fault::AgentPartition(cutoff) => write!(f, "an agent {cutoff}"),
             Fault::AgentClock(time) => write!(f, "{time} on an agent"),
