@@ -1,6 +1,6 @@
 //! Rolling upgrades of three servers with access control from the released binaries, while a client writes.
 //!
-//! The binaries are not in the repository. `scripts/test` skips a test whose binary is missing, and says so.
+//! The binaries are not in the repository. `scripts/test-integration` skips a test whose binary is missing, and says so.
 
 use crate::support::command::{run, said, status_text, words};
 use crate::support::machine::{Machine, onward, refused};
@@ -171,8 +171,18 @@ impl Site {
 /// That release leaves silences and other tables out of the state hash, and feature level 12 adds them.
 #[test]
 fn from_46b0d237_with_app_data_and_without_a_false_divergence() {
+    upgrade_with_app_data("46b0d237", "notes.before-");
+}
+
+#[test]
+fn from_e1e7fa28_with_app_data() {
+    upgrade_with_app_data("e1e7fa28", " superseded ");
+}
+
+/// `set_aside` is how the list of data directories shows the one that the release's restore has replaced.
+fn upgrade_with_app_data(release: &str, set_aside: &str) {
     let dir = crate::support::secure::open_folder();
-    let (site, mut servers) = Site::start("46b0d237", dir.path());
+    let (site, mut servers) = Site::start(release, dir.path());
     site.wait_for_the_highest_level();
     let silence = |node: usize| {
         let target = format!("node/{node}");
@@ -206,7 +216,7 @@ fn from_46b0d237_with_app_data_and_without_a_false_divergence() {
     });
     eventually("both directories are adopted", || {
         let listed = said(&site.client(&words("app data list notes")));
-        listed.contains(" current ") && listed.contains("notes.before-")
+        listed.contains(" current ") && listed.contains(set_aside)
     });
     said(&site.client(&words("app restore notes --yes")));
     assert_eq!(in_app("cat $DATA_DIR/rows").trim(), "monday");
@@ -232,12 +242,12 @@ fn from_46b0d237_with_app_data_and_without_a_false_divergence() {
     }
 }
 
-#[test]
-fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
+/// Lets an agent of this release build, run, back up and restore an app for a new server.
+fn serve_with_an_agent_of(release: &str) -> (Cluster, agents::OwnAgent) {
     use crate::running::{RUN, Source, answers, ask, declare, home, json, told};
     let cluster = Cluster::start_with_keys(1);
     let dir = cluster.agent_dir("old");
-    let released = unpack("46b0d237", &dir);
+    let released = unpack(release, &dir);
     let token = cluster.join_token(&["--builder"]);
     said(&agents::join_with(
         &released,
@@ -247,7 +257,7 @@ fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
     ));
     let agent = agents::run_with(&released, &dir);
     eventually("the agent is ready", || cluster.listed(1001)["offer"].is_object());
-    // The agent knows neither the second setting nor `keep_daily`.
+    // An agent of 0.2.0 knows neither the second setting nor `keep_daily`.
     told(
         &cluster,
         "settings set apps.run_on_servers=false apps.disk_reserve_mib=64",
@@ -273,7 +283,19 @@ fn from_46b0d237_an_agent_builds_runs_and_backs_up_apps_for_a_new_server() {
     answers(&cluster, "web/kept", "monday");
     told(&cluster, "logs web");
     assert_eq!(json(&cluster, "alarm list")["critical"], 0);
+    (cluster, agent)
+}
 
+#[test]
+fn from_e1e7fa28_an_agent_works_for_a_new_server() {
+    serve_with_an_agent_of("e1e7fa28");
+}
+
+#[test]
+fn from_46b0d237_an_agent_works_for_a_new_server_and_gets_only_what_it_can_do() {
+    use crate::running::told;
+    let (cluster, agent) = serve_with_an_agent_of("46b0d237");
+    let dir = cluster.dir.path().join("old");
     told(
         &cluster,
         "app set pages --archive web --run true --volume pages=pages",
@@ -342,6 +364,24 @@ fn from_157d1a34_with_the_feature_level_held_so_that_servers_can_go_back() {
     site.wait_for_the_highest_level();
     let too_late = site.client(&words("settings set upgrade.feature_level=10"));
     refused(&too_late, "cannot go back to 10");
+}
+
+#[test]
+fn from_e1e7fa28_and_back() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let (site, mut servers) = Site::start("e1e7fa28", dir.path());
+    site.wait_for_the_highest_level();
+    said(&site.client(&words("settings set upgrade.feature_level=12")));
+    site.while_writing(|| {
+        for binary in [Path::new(ONWARD), &site.released] {
+            for place in 0..3 {
+                site.restart(&mut servers, place, binary);
+            }
+        }
+    });
+    for member in members(&site.machines[0]) {
+        assert_eq!(member["feature_level_max"], 12, "{member}");
+    }
 }
 
 #[test]
