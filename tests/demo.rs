@@ -28,7 +28,7 @@ fn the_demo_shows_what_it_says() {
     let engine = Engine::start();
     engine.make_base("busybox");
     // On a slow machine, `cluster status` reports an alarm for the killed node.
-    let shown = demo(dir.path(), "cluster status", 5)
+    let shown = demo(dir.path(), "cluster status -o json", 5)
         .env("DOCKER_HOST", engine.host())
         .env("DOCKER_BUILDKIT", "0")
         .output()
@@ -41,6 +41,12 @@ fn the_demo_shows_what_it_says() {
     assert!(out.contains("Hello from a container"), "{out}");
     assert!(out.contains("Booted from Onward"), "{out}");
     assert!(out.contains("rows were acknowledged, and 0 of them"), "{out}");
+    let (_, end) = out.split_once("$ onward status").expect("the final status");
+    assert!(
+        end.contains("no alarms") && end.ends_with("All checks passed.\n"),
+        "{out}"
+    );
+    assert!(out.lines().count() < 150, "too long to read:\n{out}");
 }
 
 #[test]
