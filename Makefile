@@ -15,7 +15,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## Run an example site on local nodes, and kill a database's node and the leader; stop with Ctrl-C (CI=1 exits when done)
+demo: ## Run an example site on local nodes, and kill a database's node and the leader; stop with Ctrl-C (CI=1 exits when done, VERBOSE=1 shows more)
 	@scripts/install-deps demo
 	@CI=$(CI) scripts/demo
 
@@ -25,45 +25,44 @@ datacenter: ## Start three racks with routers, servers and machines in network n
 	@scripts/datacenter up
 
 .PHONY: test
-test: ## Run what CI runs: install missing dependencies, lint, and test
+test: ## Run the lints and the tests that need neither root nor third-party servers
 	@scripts/install-deps test
 	@$(MAKE) --no-print-directory fmt-check shellcheck ruff
 	@scripts/test
 
-.PHONY: check
-check: fmt-check shellcheck ## Check formatting, Clippy, unit tests and golden tests; needs no root
-	$(clippy_workspace)
-	@scripts/nextest --lib --test scripts --filterset 'not (package(onward-jepsen) & test(/^(cluster|nemesis|net)::tests::/))'
+.PHONY: test-integration
+test-integration: ## Run the tests that need root or third-party servers; lists what it installs first
+	@scripts/install-deps integration
+	@scripts/test-integration
+
+.PHONY: test-times
+test-times: ## Schedule the tests by the times that the last `make test test-integration` measured
+	@. scripts/env; scripts/schedule-tests --update "$$target"/results-{test,integration}.tsv
 
 .PHONY: site-test
 site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FILE; requires root)
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	@scripts/site-test $(if $(REPLAY),--replay $(REPLAY),--seed $(or $(SEED),1) --minutes $(or $(MINUTES),15))
 
 .PHONY: metal
 metal: ## Discover, install, update, rescue and wipe emulated machines (requires root; CI=1 exits when done)
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	@CI=$(CI) scripts/metal
 
 .PHONY: upgrade-test
-upgrade-test: ## Upgrade emulated machines from 0.2.0, go back, and cut their power (requires root; CI=1 exits when done)
-	@scripts/install-deps test
+upgrade-test: ## Upgrade emulated machines from the last release, go back, and cut their power (requires root; CI=1 exits when done)
+	@scripts/install-deps integration
 	@CI=$(CI) scripts/upgrade-test
 
 .PHONY: simulation
 simulation: # The tests that need simulated nodes. `onward` is not built, so that no server gets that feature.
-	@scripts/nextest --features onward-jepsen/simulation --bin onward-jepsen --test simulation --test-threads num-cpus \
+	@scripts/nextest --features onward-jepsen/simulation --bin onward-jepsen --test simulation \
 		--filterset 'binary(simulation) | test(/^sim::/)'
 
 .PHONY: nightly
-nightly: ## Run a daily rotating subset of the long tests and fault tests (about an hour)
-	@scripts/install-deps test
+nightly: ## Run a rotating share of the long tests, or all with ALL=1; continues where it stopped (LIST=1, ONLY=REGEX)
+	@$(if $(LIST),true,scripts/install-deps nightly)
 	@scripts/nightly
-
-.PHONY: long-tests
-long-tests: ## Run the tests that are too slow for `make test`
-	@scripts/install-deps test
-	@scripts/long-tests
 
 .PHONY: verify
 verify: fmt-check shellcheck ruff clippy deny ## Check formatting, lints and licenses without changing files
@@ -135,30 +134,30 @@ bench: ## Run the benchmarks and update their results in docs/ (ONLY=fleet: one 
 
 .PHONY: reference
 reference: ## Regenerate the pages in docs/reference, and pin new definitions in tests/contract
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	UPDATE_DOCS=1 $(cargo) test --workspace --locked --no-fail-fast --bin onward --test e2e reference_is_current
 
 .PHONY: pictures
 pictures: ## Regenerate the console screenshots in docs/pictures
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	ONWARD_PICTURES=docs/pictures $(cargo) test --workspace --locked --test e2e -- --ignored console::pictures
 
 .PHONY: jepsen
 jepsen: ## Run the fault tests that CI runs: three cluster runs and 120 simulator seeds
-	@scripts/install-deps test
-	@scripts/nextest --filterset 'binary_id(onward-jepsen::smoke)'
+	@scripts/install-deps integration
+	@scripts/nextest --root --filterset 'binary_id(onward-jepsen::smoke)'
 	@$(MAKE) --no-print-directory simulation
 
 .PHONY: jepsen-nightly
 jepsen-nightly: ## Run the full fault matrix and 10,000 simulator seeds (takes hours)
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	@scripts/jepsen nightly
 
 .PHONY: mutants
 mutants: ## Inject known bugs one at a time and show which check catches each
-	@scripts/install-deps test
+	@scripts/install-deps integration
 	@scripts/mutants
 
 .PHONY: install-deps
-install-deps: ## Install missing system packages and Rust
-	@scripts/install-deps test
+install-deps: ## Install all that `make test` and `make test-integration` need
+	@scripts/install-deps integration

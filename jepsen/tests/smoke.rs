@@ -1,4 +1,4 @@
-//! The fault tests of `make test`: three runs of 30 seconds on a secured cluster.
+//! The fault tests of `make test-integration`: three runs of 30 seconds on a secured cluster.
 
 use onward_jepsen::net::Isolation;
 use std::path::Path;
@@ -6,22 +6,11 @@ use std::process::Command;
 
 fn run(shard: u32) {
     let jepsen = env!("CARGO_BIN_EXE_onward-jepsen");
-    let mut matrix = if let (_, Some(obstacle)) = Isolation::best() {
+    if let (_, Some(obstacle)) = Isolation::best() {
         // The run continues on loopback, without some of its faults.
         onward_testing::skip(obstacle);
-        Command::new(jepsen)
-    } else {
-        // Chromium, in a concurrent test, aborts its requests whenever this host gets a network interface.
-        let mut unshare = Command::new("unshare");
-        unshare.args([
-            "--net",
-            "sh",
-            "-c",
-            r#"ip link set lo up && exec "$0" "$@""#,
-            jepsen,
-        ]);
-        unshare
-    };
+    }
+    let mut matrix = Command::new(jepsen);
     let dir = Path::new("store/smoke").join(shard.to_string());
     // A matrix skips the runs that its directory already has.
     let _ = std::fs::remove_dir_all(&dir);

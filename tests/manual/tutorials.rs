@@ -129,10 +129,11 @@ impl Shell {
         fs::create_dir(&bin).expect("a directory");
         std::os::unix::fs::symlink(ONWARD, bin.join("onward")).expect("a symlink");
         let path = std::env::var("PATH").expect("PATH is set");
-        let script = "ip link set lo up && exec unshare --map-user=65534 --map-group=65534 bash -o pipefail";
+        let script = r#""$0" && exec unshare --map-user=65534 --map-group=65534 bash -o pipefail"#;
         let mut child = Command::new("unshare")
             .args(["--map-root-user", "--net", "--pid", "--mount-proc"])
             .args(["--kill-child", "sh", "-c", script])
+            .arg(std::path::absolute("scripts/loopback-up").expect("a path"))
             .current_dir(home.path())
             .env_clear()
             .env("PATH", format!("{}:{path}", bin.display()))

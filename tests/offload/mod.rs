@@ -1,4 +1,4 @@
-//! Offloading to S3: with moto in `make test`, and with a Garage cluster in `make nightly`.
+//! Offloading to S3: with moto in `make test-integration`, and with a Garage cluster in `make nightly`.
 
 mod garage;
 mod large;

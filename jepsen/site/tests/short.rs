@@ -1,4 +1,4 @@
-//! The site test of `make test`. The binary under test is the one beside the site test's.
+//! The site test of `make test-integration`. The binary under test is the one beside the site test's.
 
 use std::path::Path;
 use std::process::Command;
