@@ -6,7 +6,6 @@ SHELL := /bin/bash
 .NOTPARALLEL:
 
 cargo := scripts/cargo
-clippy_workspace := $(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
 prettier := node "$$(scripts/install-npm prettier)/bin/prettier.cjs" --print-width 130 --log-level warn \
 	servers/console/page servers/console/*.{ts,mjs} tests/console/*.js
 
@@ -65,7 +64,7 @@ nightly: ## Run a rotating share of the long tests, or all with ALL=1; continues
 	@scripts/nightly
 
 .PHONY: verify
-verify: fmt-check shellcheck ruff clippy deny ## Check formatting, lints and licenses without changing files
+verify: fmt-check shellcheck ruff clippy clippy-default-features deny ## Check formatting, lints and licenses without changing files
 
 .PHONY: fmt-check
 fmt-check:
@@ -82,9 +81,12 @@ ruff:
 	"$$(scripts/install-tool ruff)/ruff" check --no-cache --line-length 120 jepsen/site/programs
 
 .PHONY: clippy
-clippy: # The features add the simulator and the planted bugs. Only two libraries have code that they turn off.
+clippy: # The features add the simulator and the planted bugs.
+	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
+
+.PHONY: clippy-default-features
+clippy-default-features: # For the few lines that those features turn off. It checks many dependencies again, so only CI runs it.
 	$(cargo) clippy --package onward-raft --package onward-statemachine --locked -- -D warnings
-	$(clippy_workspace)
 
 .PHONY: doc
 doc: # Crate docs link to private modules, which are documented too. For `--examples`, see scripts/env.

@@ -82,10 +82,10 @@ fn a_command_has_the_terminal_and_ends_with_whoever_watches() {
         // A duration that identifies this test's `sleep` process.
         let seconds = format!("{}", 100_000 + std::process::id());
         let sleeps = || {
-            let found = Command::new("pgrep")
-                .args(["-f", &format!("^sleep {seconds}")])
-                .output();
-            found.expect("pgrep runs").status.success()
+            let processes = std::fs::read_dir("/proc").expect("readable").flatten();
+            let mut commands =
+                processes.filter_map(|process| std::fs::read(process.path().join("cmdline")).ok());
+            commands.any(|command| command == format!("sleep\0{seconds}\0").as_bytes())
         };
         let mut watcher = Command::new(ONWARD)
             .args([

@@ -16,7 +16,7 @@ fn python() -> String {
     let python = python.expect("scripts/install-test-zodb runs");
     assert!(
         python.status.success(),
-        "ZODB of `scripts/install-deps test` is missing: {}",
+        "ZODB of `scripts/install-deps integration` is missing: {}",
         String::from_utf8_lossy(&python.stderr)
     );
     String::from_utf8(python.stdout).expect("UTF-8").trim().to_owned()

@@ -209,7 +209,8 @@ mod tests {
 
     #[test]
     fn each_file_is_timed_alone_and_beside_others() {
-        let dir = tempfile::tempdir().expect("a directory");
+        // /tmp may be in memory, where a sync takes no time.
+        let dir = tempfile::tempdir_in("/var/tmp").expect("a directory");
         for others_write in [false, true] {
             let rows = time_syncs(dir.path(), 20, others_write).expect("it syncs");
             assert_eq!(rows.len(), Layout::ALL.len());

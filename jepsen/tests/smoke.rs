@@ -1,7 +1,7 @@
 //! The fault tests of `make test-integration`: three runs of 30 seconds on a secured cluster.
 
 use onward_jepsen::net::Isolation;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 fn run(shard: u32) {
@@ -11,7 +11,7 @@ fn run(shard: u32) {
         onward_testing::skip(obstacle);
     }
     let mut matrix = Command::new(jepsen);
-    let dir = Path::new("store/smoke").join(shard.to_string());
+    let dir = PathBuf::from(format!("store/smoke-{shard}"));
     // A matrix skips the runs that its directory already has.
     let _ = std::fs::remove_dir_all(&dir);
     matrix.args([
@@ -23,8 +23,10 @@ fn run(shard: u32) {
         "--dir",
     ]);
     let onward = Path::new(jepsen).with_file_name("onward");
-    let status = matrix.arg(dir).arg("--other-binary").arg(onward).status();
+    let status = matrix.arg(&dir).arg("--other-binary").arg(onward).status();
     assert!(status.expect("it starts").success());
+    // The report of a failed run stays.
+    std::fs::remove_dir_all(dir).expect("the run's directory");
 }
 
 #[test]

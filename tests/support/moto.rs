@@ -18,7 +18,7 @@ impl Moto {
             .expect("scripts/install-test-servers runs");
         assert!(
             python.status.success(),
-            "the servers of `scripts/install-deps test` are missing: {}",
+            "the servers of `scripts/install-deps integration` are missing: {}",
             String::from_utf8_lossy(&python.stderr)
         );
         let python = String::from_utf8(python.stdout).expect("UTF-8");

@@ -124,7 +124,8 @@ fn the_page_cache_lets_go_of_the_journal_and_of_nothing_else() {
     }
     use rustix::io::{Errno, ReadWriteFlags};
 
-    let dir = tempfile::tempdir().expect("makes a directory");
+    // /tmp may be in memory.
+    let dir = tempfile::tempdir_in("/var/tmp").expect("makes a directory");
     let state = RocksState::open(&dir.path().join("state")).expect("opens");
     let version = state.tables_version();
     let rows = [keys::JOURNAL, keys::KV].map(|table| (vec![table, 1], Some(vec![7; 9 << 10])));
