@@ -102,7 +102,9 @@ pub(crate) async fn propose<T: Send>(
 pub(crate) async fn wait_for_first_key(app: &App) {
     let deadline = Instant::now() + FIRST_KEY_TIMEOUT;
     let has_key = || app.dependencies.reader.read(secrets::sealing_key).is_some();
-    while app.dependencies.keys.is_some() && !has_key() && Instant::now() < deadline {
+    // No server creates a first key by itself on an open cluster, such as that of `onward dev`.
+    let is_secured = app.dependencies.keys.is_some() && app.dependencies.required.get();
+    while is_secured && !has_key() && Instant::now() < deadline {
         tokio::time::sleep(FIRST_KEY_PAUSE).await;
     }
 }
