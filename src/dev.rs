@@ -375,7 +375,7 @@ fn lay_out(dir: &Path, flags: &Flags) -> anyhow::Result<(Vec<Node>, PortPlan)> {
     }
     // First of all: with its keys a node has another URL.
     if !flags.no_keys {
-        crate::http::local::url(&configs[0].data_dir)?;
+        onward_listener::local::url(&configs[0].data_dir)?;
         secure::give_keys(dir, configs.iter().map(|config| &*config.data_dir), flags.secure)?;
     }
     for config in &mut configs {

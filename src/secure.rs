@@ -1,7 +1,6 @@
 //! `onward secure`: turns access on for a cluster that was formed without, one server at a time. Run again, it goes on from
 //! where the cluster is, and says what is next.
 
-use crate::http::local;
 use crate::init::hand_over;
 use anyhow::{Context, ensure};
 use clap::Args;
@@ -9,6 +8,7 @@ use onward_access::Keys;
 use onward_api::client::{Client, Trust, Url};
 use onward_api::wire::cluster::Member;
 use onward_cli::Global;
+use onward_listener::local;
 use serde::Serialize;
 use std::path::{Path, PathBuf};
 use std::time::Duration;

@@ -2,13 +2,13 @@
 
 use super::{Flags, PortPlan, Process, READY_TIMEOUT, spawn, wait_ready};
 use crate::config::Config;
-use crate::http::local;
 use crate::private;
 use anyhow::{Context, ensure};
 use onward_agent::{JoinToken, is_joined};
 use onward_api::client::{Client, hash_digits, new_secret};
 use onward_api::wire::nodes::Invite;
 use onward_api::wire::settings::Change;
+use onward_listener::local;
 use serde::Serialize;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};

@@ -1,12 +1,12 @@
 //! The keys of the nodes of `onward dev`, and with `--secure` a token for whoever tries the cluster.
 
 use super::Node;
-use crate::http::local;
 use anyhow::{Context, ensure};
 use nix::unistd::{Uid, User};
 use onward_access::{FirstKey, Keys};
 use onward_api::client::{Client, hash_digits, new_secret};
 use onward_api::wire::access::CreateToken;
+use onward_listener::local;
 use serde::Serialize;
 use std::fs::File;
 use std::io::Write;

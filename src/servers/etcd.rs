@@ -1,11 +1,11 @@
 //! Serves the etcd API on its port, with the connection limits, the certificates and the host checks of the HTTP API.
 
 use super::Node;
-use crate::http::{self, Https, ServerOptions};
 use axum::Router;
 use axum::extract::Request;
 use onward_access::ApiTls;
 use onward_api::Peer;
+use onward_listener::{Https, Limits, ServerOptions};
 use onward_node::Listener;
 use onward_servers_etcd::{self as etcd, Server};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ impl Node {
                 open: Router::new().fallback(async |request: Request| etcd::tls_required(request.headers())),
             }),
             hosts: self.hosts(),
-            limits: http::Limits::default(),
+            limits: Limits::default(),
         };
         let (tasks, stop) = (self.context.tasks.clone(), self.stop.clone());
         self.running.spawn(async move {
@@ -42,7 +42,8 @@ impl Node {
                 .await
                 .is_some()
             {
-                http::serve(listener, options, tasks.add_server("etcd", vec![address]), stop).await;
+                onward_listener::serve(listener, options, tasks.add_server("etcd", vec![address]), stop)
+                    .await;
             }
         });
         server

@@ -13,9 +13,8 @@ mod service_ports;
 mod upgrades;
 
 use crate::config::Config;
-use crate::http::local::Socket;
+use crate::http;
 use crate::http::tls::{self, ServerCertificates};
-use crate::http::{self, Https, ServerOptions};
 use crate::manager::{self, InheritedSockets};
 use crate::settings::{self, Follower, Layers, Origin};
 use crate::{access, secrets};
@@ -38,6 +37,8 @@ use onward_appliers_machines::{netbox, power, reboots, unreachable};
 use onward_appliers_notifications as notifications;
 use onward_appliers_objects::{LostTransactions, Packs};
 use onward_appliers_services::{Checks, Compaction, Expiry, LeaseExpiry};
+use onward_listener::local::Socket;
+use onward_listener::{Https, Limits, ServerOptions};
 use onward_node::applier::{self, Applier};
 use onward_node::{Backups, FileStore, Listener, Live, Members, NodeContext};
 use onward_servers_agents::{Acceptor, Gateway};
@@ -565,10 +566,10 @@ impl Node {
             router,
             https,
             hosts: self.hosts(),
-            limits: http::Limits::default(),
+            limits: Limits::default(),
         };
         self.running
-            .spawn(http::serve(listener, served, task, self.stop.clone()));
+            .spawn(onward_listener::serve(listener, served, task, self.stop.clone()));
     }
 }
 

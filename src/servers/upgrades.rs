@@ -1,7 +1,7 @@
 //! Starts the parts of `onward cluster upgrade` on a server.
 
 use super::Node;
-use crate::{http, launcher};
+use crate::launcher;
 use onward_api::client::Client;
 use onward_node::{Files, Live, applier};
 use onward_upgrade::{Coordinator, Installation, Policy, Poller, ServerLink, Updater, version_in};
@@ -35,7 +35,7 @@ impl Node {
 
         let data_dir = std::path::absolute(&own.data_dir)?;
         // A data directory whose name is not text has no URL. The server still has to start.
-        let api = http::local::url(&data_dir)
+        let api = onward_listener::local::url(&data_dir)
             .ok()
             .and_then(|url| Client::new(vec![url]).ok());
         let api = api.map(|client| client.with_actor("upgrade"));

@@ -264,7 +264,7 @@ impl AppHost {
                 )
             };
             tokio::join!(
-                Box::pin(ingress.clone().serve(listener, drain, serves, stop.clone())),
+                ingress.clone().serve(listener, drain, serves, stop.clone()),
                 stop.run_until_cancelled(background),
             );
         }

@@ -14,7 +14,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
 use nix::sys::socket::{setsockopt, sockopt};
-use onward_node::{Listener, Task};
+use onward_node::{BoxFuture, Listener, Task};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
@@ -102,40 +102,42 @@ impl Group {
 impl Ingress {
     /// Serves clients of `listener` until `token` is cancelled, and then the requests under way. The table follows the
     /// replica for as long.
-    pub async fn serve(
+    pub fn serve(
         self,
         listener: Listener<TcpListener>,
         drain: Drain,
         task: Task,
         token: CancellationToken,
-    ) {
-        let served = CancellationToken::new();
-        tokio::spawn(self.clone().follow(served.clone()));
-        let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
-        let (mut earlier, mut later) = (Group::default(), Group::default());
-        let capacity = Capacity {
-            places: Arc::new(Semaphore::new(self.connections_max())),
-            shares: Shares::of(self.connections_max()),
-            threads: LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from)),
-        };
-        let asked = async {
-            tokio::select! {
-                () = drain.requested.cancelled() => {}
-                () = token.cancelled() => {}
-            }
-        };
-        self.accept(&listener, &capacity, &mut earlier, &task, asked)
-            .await;
-        self.shared.draining.cancel();
-        let left = async {
-            earlier.end_within(SHUTDOWN).await;
-            drain.finished.cancel();
-            token.cancelled().await;
-        };
-        self.accept(&listener, &capacity, &mut later, &task, left).await;
-        listener.close();
-        self.shared.https.get().inspect(|https| https.listener.close());
-        later.end_within(SHUTDOWN_LAST).await;
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let served = CancellationToken::new();
+            tokio::spawn(self.clone().follow(served.clone()));
+            let _ends = (served.drop_guard(), drain.finished.clone().drop_guard());
+            let (mut earlier, mut later) = (Group::default(), Group::default());
+            let capacity = Capacity {
+                places: Arc::new(Semaphore::new(self.connections_max())),
+                shares: Shares::of(self.connections_max()),
+                threads: LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from)),
+            };
+            let asked = async {
+                tokio::select! {
+                    () = drain.requested.cancelled() => {}
+                    () = token.cancelled() => {}
+                }
+            };
+            self.accept(&listener, &capacity, &mut earlier, &task, asked)
+                .await;
+            self.shared.draining.cancel();
+            let left = async {
+                earlier.end_within(SHUTDOWN).await;
+                drain.finished.cancel();
+                token.cancelled().await;
+            };
+            self.accept(&listener, &capacity, &mut later, &task, left).await;
+            listener.close();
+            self.shared.https.get().inspect(|https| https.listener.close());
+            later.end_within(SHUTDOWN_LAST).await;
+        })
     }
 
     /// Accepts connections until `end`.

@@ -9,7 +9,7 @@ use crate::shares::Shares;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::alarms::HostAlarm;
-use onward_node::{Live, Task};
+use onward_node::{BoxFuture, Live, Task};
 use onward_statemachine::deployments::addons::replication::Port;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Exposure;
@@ -103,8 +103,10 @@ struct Open {
 
 impl Published {
     /// Listens on the ports of apps, for as long as it is polled.
-    pub async fn run(self, task: Task) {
-        tokio::join!(self.follow(task), self.reach.watch_sessions());
+    pub fn run(self, task: Task) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            tokio::join!(self.follow(task), self.reach.watch_sessions());
+        })
     }
 
     async fn follow(&self, task: Task) {

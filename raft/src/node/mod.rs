@@ -76,7 +76,12 @@ impl Node {
     ///
     /// # Errors
     /// See [`StartError`]. A node that lost what it acknowledged refuses to start, and says what to do.
-    pub async fn start(config: Config) -> Result<Node, StartError> {
+    pub fn start(config: Config) -> onward_node::BoxFuture<'static, Result<Node, StartError>> {
+        // Each crate that awaits an `async fn` compiles it again, and this one reaches all of openraft.
+        Box::pin(Node::start_on_thread(config))
+    }
+
+    async fn start_on_thread(config: Config) -> Result<Node, StartError> {
         let thread = Thread::start().map_err(|error| StartError::Engine(error.to_string()))?;
         let environment = Environment {
             pool: Some(Handle::current()),

@@ -38,7 +38,7 @@ use declines::Declines;
 use dhcproto::v4::MessageType;
 use link::{Interfaces, Link};
 use offers::Offers;
-use onward_node::{Listener, Member, NodeContext, Proposal, Task};
+use onward_node::{BoxFuture, Listener, Member, NodeContext, Proposal, Task};
 use onward_servers_boot::allowance::{Allowance, Bucket};
 use onward_servers_boot::progress::{Observation, note};
 use onward_servers_boot::uuids::Uuids;
@@ -89,35 +89,37 @@ pub fn check_options(network: &networks::Spec) -> Result<(), String> {
 
 /// Answers by settings that were checked, for as long as it is polled. `http_port` is where this node serves what firmware
 /// loads over HTTP.
-pub async fn serve(
+pub fn serve(
     listeners: [Listener<Socket>; 2],
     (config, loaders): (Config, Loaders),
     http_port: u16,
     context: NodeContext,
-) {
-    let task = context
-        .tasks
-        .add_server("dhcp", listeners.iter().map(Listener::address).collect());
-    task.set("answers");
-    let server = Arc::new(Server {
-        actor: Actor::new("applier:dhcp"),
-        pools: config.pools.iter().filter_map(|pool| pool.parse().ok()).collect(),
-        rules: config.rules().unwrap_or_default(),
-        config,
-        context,
-        http_port,
-        loaders,
-        interfaces: Interfaces::default(),
-        offers: Offers::default(),
-        declines: Declines::default(),
-        probes: Probes::default(),
-        uuids: Uuids::default(),
-        slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
-        allowance: Allowance::default(),
-        task,
-    });
-    let serve = |socket| Arc::clone(&server).serve(socket);
-    futures::future::join_all(listeners.iter().map(|listener| listener.with(serve))).await;
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        let task = context
+            .tasks
+            .add_server("dhcp", listeners.iter().map(Listener::address).collect());
+        task.set("answers");
+        let server = Arc::new(Server {
+            actor: Actor::new("applier:dhcp"),
+            pools: config.pools.iter().filter_map(|pool| pool.parse().ok()).collect(),
+            rules: config.rules().unwrap_or_default(),
+            config,
+            context,
+            http_port,
+            loaders,
+            interfaces: Interfaces::default(),
+            offers: Offers::default(),
+            declines: Declines::default(),
+            probes: Probes::default(),
+            uuids: Uuids::default(),
+            slots: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            allowance: Allowance::default(),
+            task,
+        });
+        let serve = |socket| Arc::clone(&server).serve(socket);
+        futures::future::join_all(listeners.iter().map(|listener| listener.with(serve))).await;
+    })
 }
 
 /// How many addresses are pinged for one request.

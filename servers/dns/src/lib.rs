@@ -143,15 +143,17 @@ impl Queries {
     }
 
     /// Serves the ports for as long as it is polled. `certificate` is what clients over TLS are shown.
-    pub async fn serve(
+    pub fn serve(
         self,
         plain: Listener<Sockets>,
         tls: Listener<TcpListener>,
         certificate: Arc<ServerConfig>,
-    ) {
-        let tasks = Arc::clone(&self.0.get().context.tasks);
-        let task = Arc::new(tasks.add_server("dns", vec![plain.address(), tls.address()]));
-        transport::run(plain, (tls, TlsAcceptor::from(certificate)), self.0, task).await;
+    ) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let tasks = Arc::clone(&self.0.get().context.tasks);
+            let task = Arc::new(tasks.add_server("dns", vec![plain.address(), tls.address()]));
+            transport::run(plain, (tls, TlsAcceptor::from(certificate)), self.0, task).await;
+        })
     }
 
     /// The keys that sign requests.

@@ -9,7 +9,7 @@ use crate::storages::{Live, OpenStorage, Storages};
 use crate::tls::{self, Tls, TlsError};
 use chrono::Utc;
 use onward_access::{CertificateFiles, Required};
-use onward_node::{FileStore, Freshness, Listener, NodeContext, Programs, Task};
+use onward_node::{BoxFuture, FileStore, Freshness, Listener, NodeContext, Programs, Task};
 use onward_statemachine::objects::{self, Command};
 use onward_statemachine::{Actor, NodeId, Revision};
 use onward_zodb::{Encoding, Value};
@@ -87,7 +87,7 @@ impl Setup {
         context: NodeContext,
         files: Arc<dyn FileStore>,
         required: Required,
-    ) -> (impl Future<Output = ()> + use<>, Arc<dyn Programs>) {
+    ) -> (BoxFuture<'static, ()>, Arc<dyn Programs>) {
         let task = context.tasks.add_server("zeo", vec![listener.address()]);
         let server = Arc::new(Server {
             config: self.config,
@@ -112,7 +112,7 @@ impl Setup {
                 server.sweep()
             );
         };
-        (running, programs)
+        (Box::pin(running), programs)
     }
 }
 

@@ -1,14 +1,12 @@
 //! The HTTP listener: TLS, a limit on connections, time limits for clients, and a graceful end.
+//!
+//! It is a crate of its own so that release builds optimize it for speed, and the rest of the binary for size.
 
 mod connection;
-mod doh;
 pub mod local;
-pub mod names;
-pub mod open;
 mod slots;
 #[cfg(test)]
 mod tests;
-pub mod tls;
 
 use axum::Router;
 use axum::response::IntoResponse;
@@ -21,7 +19,7 @@ use hyper_util::service::TowerToHyperService;
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_access::{ApiTls, Required};
 use onward_api::{Hosts, Peer};
-use onward_node::{Listener, Task};
+use onward_node::{BoxFuture, Listener, Task};
 use onward_servers_agents::Acceptor;
 pub use slots::Limits;
 use slots::{Slot, Slots};
@@ -272,61 +270,63 @@ fn prepare(stream: &TcpStream) -> io::Result<()> {
 ///
 /// Each connection stays on one of as many threads as there are processors. In tokio's pool, one thread waits for what comes in
 /// and wakes another to look for more; with few clients that is a tenth of what a write costs.
-pub async fn serve(
+pub fn serve(
     listener: Listener<TcpListener>,
     served: ServerOptions,
     task: Task,
     stop: CancellationToken,
-) {
-    task.set("serves");
-    let slots = Slots::new(served.limits);
-    let served = Arc::new(served);
-    let connections = TaskTracker::new();
-    let threads = LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from));
-    loop {
-        let (stream, from) = tokio::select! {
-            () = stop.cancelled() => break,
-            accepted = listener.accept() => match accepted {
-                Ok(accepted) => accepted,
-                Err(error) => {
-                    // Most likely the process has no file descriptor left, and the next accept would fail at once.
-                    tracing::warn!(%error, "cannot accept an HTTP connection");
-                    task.failed(format_args!("cannot accept a connection: {error}"));
-                    tokio::time::sleep(Duration::from_millis(100)).await;
-                    continue;
-                }
-            },
-        };
-        if let Err(error) = prepare(&stream) {
-            tracing::debug!(%error, %from, "cannot set socket options; using the kernel defaults");
-        }
-        let taken = tokio::select! {
-            // A connection that was accepted is served, also where the node has begun to stop.
-            biased;
-            taken = slots.take(Peer::at(from.ip())) => taken,
-            () = stop.cancelled() => break,
-        };
-        let (served, stop, counted) = (served.clone(), stop.clone(), connections.token());
-        let stream = stream.into_std();
-        threads.spawn_pinned(move || async move {
-            let slot = Arc::clone(&taken.slot);
-            let ended = tokio::select! {
-                ended = serve_connection(stream, Arc::clone(&slot), served, stop) => ended,
-                () = slot.wanted() => Ok(()),
+) -> BoxFuture<'static, ()> {
+    Box::pin(async move {
+        task.set("serves");
+        let slots = Slots::new(served.limits);
+        let served = Arc::new(served);
+        let connections = TaskTracker::new();
+        let threads = LocalPoolHandle::new(std::thread::available_parallelism().map_or(1, usize::from));
+        loop {
+            let (stream, from) = tokio::select! {
+                () = stop.cancelled() => break,
+                accepted = listener.accept() => match accepted {
+                    Ok(accepted) => accepted,
+                    Err(error) => {
+                        // Most likely the process has no file descriptor left, and the next accept would fail at once.
+                        tracing::warn!(%error, "cannot accept an HTTP connection");
+                        task.failed(format_args!("cannot accept a connection: {error}"));
+                        tokio::time::sleep(Duration::from_millis(100)).await;
+                        continue;
+                    }
+                },
             };
-            if let Err(error) = ended {
-                tracing::debug!(%error, %from, "HTTP connection closed with an error");
+            if let Err(error) = prepare(&stream) {
+                tracing::debug!(%error, %from, "cannot set socket options; using the kernel defaults");
             }
-            drop((taken, counted));
-        });
-    }
-    listener.close();
-    task.set("draining requests");
-    connections.close();
-    if tokio::time::timeout(DRAIN_TIMEOUT, connections.wait())
-        .await
-        .is_err()
-    {
-        tracing::info!("shutdown timeout reached; aborted in-flight HTTP requests");
-    }
+            let taken = tokio::select! {
+                // A connection that was accepted is served, also where the node has begun to stop.
+                biased;
+                taken = slots.take(Peer::at(from.ip())) => taken,
+                () = stop.cancelled() => break,
+            };
+            let (served, stop, counted) = (served.clone(), stop.clone(), connections.token());
+            let stream = stream.into_std();
+            threads.spawn_pinned(move || async move {
+                let slot = Arc::clone(&taken.slot);
+                let ended = tokio::select! {
+                    ended = serve_connection(stream, Arc::clone(&slot), served, stop) => ended,
+                    () = slot.wanted() => Ok(()),
+                };
+                if let Err(error) = ended {
+                    tracing::debug!(%error, %from, "HTTP connection closed with an error");
+                }
+                drop((taken, counted));
+            });
+        }
+        listener.close();
+        task.set("draining requests");
+        connections.close();
+        if tokio::time::timeout(DRAIN_TIMEOUT, connections.wait())
+            .await
+            .is_err()
+        {
+            tracing::info!("shutdown timeout reached; aborted in-flight HTTP requests");
+        }
+    })
 }

@@ -7,6 +7,7 @@ use axum::Router;
 use nix::sys::socket::{AddressFamily, Backlog, SockFlag, SockType, UnixAddr, bind, listen, socket};
 use onward_api::Peer;
 use onward_api::client::Url;
+use onward_node::BoxFuture;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::fd::AsRawFd;
@@ -74,35 +75,37 @@ impl Socket {
     }
 
     /// Serves `router` until `stop`, then lets requests under way finish.
-    pub async fn serve(self, router: Router, stop: CancellationToken) {
-        let connections = TaskTracker::new();
-        while let Some(accepted) = stop.run_until_cancelled(self.listener.accept()).await {
-            let peer = accepted.and_then(|(stream, _)| Ok((stream.peer_cred()?.uid(), stream)));
-            match peer {
-                Ok((uid, stream)) => {
-                    let peer = Peer::local(uid);
-                    let slot = Arc::new(Slot::new(peer.clone(), Limits::default()));
-                    let routes = Routes {
-                        router: router.clone(),
-                        restricted: None,
-                        guard: None,
-                    };
-                    let serving = serve_requests(stream, slot, peer, routes, stop.clone());
-                    connections.spawn(async move {
-                        if let Err(error) = serving.await {
-                            tracing::debug!(%error, uid, "Unix socket connection closed with an error");
-                        }
-                    });
-                }
-                Err(error) => {
-                    tracing::warn!(%error, "cannot accept a connection on the Unix socket");
-                    tokio::time::sleep(Duration::from_millis(100)).await;
+    pub fn serve(self, router: Router, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let connections = TaskTracker::new();
+            while let Some(accepted) = stop.run_until_cancelled(self.listener.accept()).await {
+                let peer = accepted.and_then(|(stream, _)| Ok((stream.peer_cred()?.uid(), stream)));
+                match peer {
+                    Ok((uid, stream)) => {
+                        let peer = Peer::local(uid);
+                        let slot = Arc::new(Slot::new(peer.clone(), Limits::default()));
+                        let routes = Routes {
+                            router: router.clone(),
+                            restricted: None,
+                            guard: None,
+                        };
+                        let serving = serve_requests(stream, slot, peer, routes, stop.clone());
+                        connections.spawn(async move {
+                            if let Err(error) = serving.await {
+                                tracing::debug!(%error, uid, "Unix socket connection closed with an error");
+                            }
+                        });
+                    }
+                    Err(error) => {
+                        tracing::warn!(%error, "cannot accept a connection on the Unix socket");
+                        tokio::time::sleep(Duration::from_millis(100)).await;
+                    }
                 }
             }
-        }
-        drop(self);
-        connections.close();
-        // A client whose request is cut off sees the connection close.
-        drop(tokio::time::timeout(DRAIN_TIMEOUT, connections.wait()).await);
+            drop(self);
+            connections.close();
+            // A client whose request is cut off sees the connection close.
+            drop(tokio::time::timeout(DRAIN_TIMEOUT, connections.wait()).await);
+        })
     }
 }
