@@ -211,6 +211,9 @@ fn a_disk_that_fills_up_takes_no_writes_and_gets_over_it() {
 
 #[test]
 fn a_server_outlives_a_program_that_takes_all_space_at_once() {
+    if crate::support::lacks_user_namespaces() {
+        return;
+    }
     let cluster = Cluster::start(1);
     let mut process = on_a_small_disk(&cluster, 1024, 100);
     let (node, pid) = (cluster.node(1), process.0.id());

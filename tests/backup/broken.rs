@@ -165,6 +165,9 @@ fn a_restore_that_is_broken_off_leaves_nothing_that_starts() {
 
 #[test]
 fn a_full_disk_is_said_and_leaves_nothing() {
+    if crate::support::lacks_user_namespaces() {
+        return;
+    }
     let cluster = Cluster::start(1);
     fill(&cluster, 4);
     let files = tempfile::tempdir().expect("a directory");

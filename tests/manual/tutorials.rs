@@ -188,6 +188,9 @@ impl Shell {
 }
 
 fn follow(path: &str) {
+    if crate::support::lacks_user_namespaces() {
+        return;
+    }
     let steps = parse(&fs::read_to_string(path).expect("the tutorial exists"));
     run_steps(&mut Shell::start(), path, &steps);
 }
@@ -214,6 +217,9 @@ fn run_steps(shell: &mut Shell, path: &str, steps: &[Step]) {
 
 #[test]
 fn the_tour_in_the_readme() {
+    if crate::support::lacks_user_namespaces() {
+        return;
+    }
     let page = fs::read_to_string("README.md").expect("the README exists");
     let mut steps = parse(&page.replace("/tmp/notes", "~/notes"));
     let [_make, dev, push, machines, history] = &mut steps[..] else {

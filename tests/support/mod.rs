@@ -518,3 +518,15 @@ pub fn has_ended(pid: impl std::fmt::Display) -> bool {
         status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
     })
 }
+
+/// Whether the test has to be skipped, because this machine forbids user namespaces, as Ubuntu does by default.
+pub fn lacks_user_namespaces() -> bool {
+    let probe = Command::new("unshare")
+        .args(["--map-root-user", "--mount", "true"])
+        .output();
+    let is_forbidden = !probe.expect("unshare runs").status.success();
+    if is_forbidden {
+        onward_testing::skip("it requires user namespaces");
+    }
+    is_forbidden
+}
