@@ -5,6 +5,7 @@ use anyhow::{Context, ensure};
 use clap::{Args, Subcommand};
 use onward_agent::{Agent, Config, JoinOutcome};
 use onward_cli::Global;
+use onward_cli::units::seconds;
 use onward_upgrade::Installation;
 use sd_notify::NotifyState;
 use std::path::{Path, PathBuf};
@@ -56,8 +57,8 @@ struct Join {
     /// Stop the apps and join again, even if this machine belongs to another cluster or has missed a key rotation
     #[arg(long)]
     force: bool,
-    /// How long to retry while no server is available, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    /// How long to retry while no server is available
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u32>, default_value = "10s")]
     wait: u32,
     #[command(flatten)]
     paths: Paths,

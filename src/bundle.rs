@@ -27,7 +27,7 @@ pub struct Arguments {
     #[arg(long = "asset", value_name = "NAME/VERSION=FILE", value_parser = named_file)]
     assets: Vec<(String, PathBuf)>,
     /// The time after which clusters reject the release, such as 2027-06-01T00:00:00Z
-    #[arg(long, value_name = "TIME")]
+    #[arg(long, value_name = "DATE")]
     expires: Option<DateTime<Utc>>,
 }
 

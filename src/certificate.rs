@@ -4,6 +4,7 @@ use anyhow::Context;
 use clap::Args;
 use onward_access::Keys;
 use onward_cli::Global;
+use onward_cli::units::days;
 use serde::Serialize;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,9 +22,15 @@ pub struct Arguments {
         default_value = "/var/lib/onward"
     )]
     data_dir: PathBuf,
-    /// The number of days until the certificate expires
-    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
+    /// How long the certificate is valid
+    #[arg(long = "expires", alias = "days", value_name = "TIME", default_value = "365d", value_parser = lifetime)]
     days: u16,
+}
+
+fn lifetime(text: &str) -> std::result::Result<u16, String> {
+    Some(days(text)?)
+        .filter(|days| *days > 0)
+        .ok_or_else(|| "expected at least 1d".to_owned())
 }
 
 /// The issued certificate, as machine-readable output.

@@ -8,11 +8,11 @@ mod agent;
 mod ballast;
 mod bundle;
 mod certificate;
+#[cfg(test)]
+mod command_tree;
 mod config;
 mod dev;
 mod founding;
-#[cfg(test)]
-mod help;
 mod http;
 mod init;
 mod join;
@@ -34,7 +34,7 @@ mod servers;
 mod settings;
 mod verify;
 
-use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 use onward_appliers_deployments as deployments;
 use onward_raft::StartError;
 use std::ffi::OsString;
@@ -51,7 +51,7 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), " (commit ", env!("ONWARD_COMMIT"), ")");
 
-/// A replicated control plane for a data center: deploy apps, boot machines, serve DNS and store data.
+/// A replicated control plane: deploy apps, boot machines, serve DNS, store data.
 #[derive(Debug, Parser)]
 #[command(name = "onward", version = VERSION, propagate_version = true, max_term_width = 110, after_help = onward_cli::EXIT_CODES)]
 struct Arguments {
@@ -172,7 +172,7 @@ const HEEDING: [(&str, &[&str]); 11] = [
 /// All commands and their arguments.
 fn program() -> clap::Command {
     let heeding = [HEEDING.as_slice(), &onward_cli::HEEDING].concat();
-    onward_cli::help::grouped(onward_cli::shown_where_heeded(Arguments::command(), &heeding))
+    onward_cli::prepared(Arguments::command(), &heeding)
 }
 
 const SERVE_EXAMPLES: &str = "Examples:
@@ -200,8 +200,8 @@ const SECURE_EXAMPLES: &str = "Examples:
   onward secure --data-dir D   use a custom data directory";
 
 const CERTIFICATE_EXAMPLES: &str = "Examples:
-  onward certificate ci >ci.pem                          use with `curl --cacert CA --cert ci.pem URL`
-  onward certificate ci --days 30 --data-dir D >ci.pem   set the lifetime and the data directory";
+  onward certificate ci >ci.pem                              use with `curl --cacert CA --cert ci.pem URL`
+  onward certificate ci --expires 30d --data-dir D >ci.pem   set the lifetime and the data directory";
 
 const DEV_EXAMPLES: &str = "Examples:
   onward dev                                  run one temporary node on the default ports
@@ -242,9 +242,7 @@ fn main() -> ExitCode {
             .inspect_err(|error| report_error(&format!("{error:#}")))
             .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS);
     }
-    let mut program = program();
-    let parsed = Arguments::from_arg_matches(&program.get_matches_mut());
-    let Arguments { global, command } = parsed.unwrap_or_else(|error| error.format(&mut program).exit());
+    let (Arguments { global, command }, typed) = onward_cli::parse(&program());
     if !matches!(command, Command::Client(_) | Command::Bundle(_) | Command::Man(_)) {
         private::begin();
     }
@@ -271,7 +269,7 @@ fn main() -> ExitCode {
     };
     runtime.block_on(async {
         let result = match command {
-            Command::Client(command) => return onward_cli::run(global, command, self::program).await,
+            Command::Client(command) => return onward_cli::run(global, typed, command, program).await,
             Command::Serve(flags) => match inherited {
                 Ok(inherited) => serve::run(*flags, inherited).await,
                 Err(error) => Err(error),
@@ -288,7 +286,7 @@ fn main() -> ExitCode {
                 verified => verified.map(|_| ()),
             },
             Command::Bundle(arguments) => bundle::run(&global, &arguments),
-            Command::Man(arguments) => man::run(&arguments, self::program()),
+            Command::Man(arguments) => man::run(&arguments, program()),
         };
         let result = match result {
             Err(error) if error.is::<onward_upgrade::Restart>() => launcher::restart(&restart_arguments),
@@ -403,6 +401,7 @@ mod contract;
 #[cfg(test)]
 mod tests {
     use super::*;
+    use clap::FromArgMatches;
 
     #[test]
     fn what_scripts_were_written_against_still_works() {

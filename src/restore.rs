@@ -9,6 +9,7 @@ use clap::Args;
 use onward_access::Keys;
 use onward_api::wire::recovery::PausedWork;
 use onward_cli::Global;
+use onward_cli::MORE;
 use onward_raft::{Restore, Restored};
 use onward_statemachine::backup::{Header, Reader};
 use onward_statemachine::{Command, View, access, recovery, secrets};
@@ -48,10 +49,10 @@ pub struct Arguments {
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
     /// The address that other servers use to reach this server
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", help_heading = MORE)]
     peer_advertise: Option<String>,
     /// The URL that clients and other servers use to reach the HTTP API
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = MORE)]
     http_advertise: Option<String>,
     /// Create a test copy that cannot act on the site while the original cluster is running
     ///
@@ -61,19 +62,19 @@ pub struct Arguments {
     #[arg(long)]
     drill: bool,
     /// Like --drill, but keep the CA and the tokens, for a cluster that will replace the original one
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     stop_apps: bool,
     /// Restore without the recovery key: all secrets lose their values, and the cluster gets a new CA
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     without_secrets: bool,
     /// Create a new CA instead of keeping the one in the backup, for example after a server was stolen
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     new_ca: bool,
     /// Do not restore file contents from the directory next to the backup; you must upload the files again
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     without_files: bool,
     /// Skip files whose contents are missing from the directory next to the backup
-    #[arg(long, conflicts_with = "without_files")]
+    #[arg(long, conflicts_with = "without_files", help_heading = MORE)]
     allow_missing_files: bool,
     /// Leave offloaded data in the S3 bucket instead of copying it to this server's disk
     #[arg(long)]

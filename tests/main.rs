@@ -7,6 +7,7 @@ mod apps;
 mod assets;
 mod backup;
 mod bad_input;
+mod cli;
 mod cloud;
 mod commands;
 mod compose;

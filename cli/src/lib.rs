@@ -8,8 +8,10 @@
 //! [`shell`].
 
 mod access;
+mod backups;
 mod cloud;
 mod cluster;
+mod command_line;
 mod deployments;
 mod dns;
 mod documents;
@@ -25,8 +27,9 @@ mod site;
 #[cfg(test)]
 mod tests;
 
+pub use command_line::{help, parse, prepared};
 pub use machines::inventory::read_inventory;
-pub use shell::{Consistency, EXIT_CODES, Format, Global, help, shown_where_heeded, text};
+pub use shell::{Consistency, EXIT_CODES, Format, Global, MORE, Typed, text, units};
 
 use access::{git_credential, invitation, login, role, secret, team, token};
 use clap::Subcommand;
@@ -37,14 +40,14 @@ use onward_api_client::client::{self, Client};
 use serde::Serialize;
 use services::{catalog, kv};
 use shell::completion::{self, Completion};
-use shell::{Environment, Output, Result, Session, Streams, commands, examples};
+use shell::{Environment, Failure, Output, Result, Session, Streams, commands, examples, similar_name};
 use std::process::ExitCode;
 use std::time::Duration;
 
 commands! {
     /// The commands that talk to a cluster.
     Online by run_online {
-        /// Show the health of the whole site, most serious problems first
+        /// Show the health of the whole site
         #[command(after_help = examples!["status", "status -o wide   show all alarms and DHCP pools", "status --at 1200 -o json"])]
         Status(()) => site::status::status,
         /// List and silence alarms
@@ -76,7 +79,7 @@ commands! {
             "settings adopt",
         ])]
         Settings(site::settings::Arguments) => site::settings::run,
-        /// Show cluster status and manage members, leadership and backups
+        /// Manage the servers: status, members, upgrades and backups
         #[command(subcommand, after_help = examples!["cluster status", "cluster add 10.0.0.4:7401", "cluster backup north.backup"])]
         Cluster(cluster::Command) => cluster::run,
         /// Show the standby site's lag, and switch to that site
@@ -121,8 +124,9 @@ commands! {
         Wait(services::wait::Wait) => services::wait::run,
         /// Manage DNS zones and records
         #[command(subcommand, after_help = examples![
-            "dns zone import example.org example.org.zone",
+            "dns zone create example.org",
             "dns record set example.org www A 10.0.0.7",
+            "dns zone import example.org example.org.zone",
         ])]
         Dns(dns::Command) => dns::run,
         /// Read, write and watch keys in the key-value store
@@ -145,8 +149,22 @@ commands! {
         #[command(subcommand, after_help = examples!["offload status", "offload status -o json"])]
         Offload(files::offload::Command) => files::offload::run,
         /// Create, configure, start, stop and inspect apps
-        #[command(subcommand, visible_alias = "apps", after_help = examples!["app list", "app get hello"])]
+        #[command(subcommand, visible_alias = "apps", after_help = examples!["app create hello", "app list", "app get hello"])]
         App(app::Command) => app::run,
+        /// Manage the environment variables of an app
+        #[command(subcommand, after_help = examples!["env set shop DEBUG=0", "env list shop", "env unset shop DEBUG"])]
+        Env(deployments::env::Command) => deployments::env::run,
+        /// Manage the domains of an app
+        #[command(subcommand, visible_alias = "domains", after_help = examples!["domain add shop shop.example", "domain list"])]
+        Domain(deployments::domain::Command) => deployments::domain::run,
+        /// Back up and restore apps and databases, and list all backups
+        #[command(subcommand, visible_alias = "backups", after_help = concat!(examples!["backup create shop", "backup list"], "
+
+To back up or restore one part:
+  files of an app   `onward app backup APP`, `onward app restore APP`
+  a database        `onward addon backup APP KIND`, `onward addon restore APP KIND`
+  the cluster       `onward cluster backup FILE`, `onward restore FILE --address IP`"))]
+        Backup(backups::Command) => backups::run,
         /// Manage the databases and other services of apps
         #[command(subcommand, visible_alias = "addons", after_help = examples![
             "addon add shop postgres",
@@ -156,12 +174,12 @@ commands! {
         Addon(addons::Command) => addons::run,
         /// Deploy an app from Git or a local directory
         ///
-        /// Deploys a branch, tag, commit or directory and shows the rollout's progress until the new release is live.
+        /// Deploys a branch, tag, commit or directory, and waits until the new release is live. Deploying a directory creates
+        /// the app if it does not exist.
         #[command(after_help = examples![
-            "deploy hello --ref main",
-            "deploy hello --ref v1.2 --no-wait",
-            "deploy hello --from ./hello   deploy a local directory",
             "deploy .                      deploy this directory to the app of the same name",
+            "deploy hello --ref v1.2       deploy a branch, tag or commit",
+            "deploy hello --from ./site    deploy a local directory",
             "deploy hello --cancel         cancel the deploy in progress",
         ])]
         Deploy(deploy::Deploy) => deploy::deploy,
@@ -216,7 +234,7 @@ commands! {
         /// Use this as the forced command (the `command` option) of a key in `authorized_keys`.
         #[command(after_help = examples!["git-shell"])]
         GitShell(()) => deployments::git_shell::run,
-        /// List scheduled jobs or run one now
+        /// Create, list and run the scheduled jobs of an app
         #[command(subcommand, visible_alias = "jobs", after_help = examples!["job list hello", "job run hello backup"])]
         Job(job::Command) => job::run,
         /// List an app's releases
@@ -228,7 +246,7 @@ commands! {
         /// List and inspect an app's rollouts
         #[command(subcommand, visible_alias = "rollouts", after_help = examples!["rollout list hello", "rollout get hello 4"])]
         Rollout(deploy::Command) => deploy::run,
-        /// List, label and drain the nodes that run apps; add agents and pools of cloud machines
+        /// List, add and drain the nodes that run apps
         #[command(subcommand, visible_alias = "nodes", after_help = examples!["node list", "node invite --builder", "node drain 3"])]
         Node(node::Command) => node::run,
         /// Add Kubernetes clusters as nodes that run apps
@@ -281,7 +299,7 @@ commands! {
             "revert 1200 --area kv --yes",
         ])]
         Revert(history::revert::Revert) => history::revert::run,
-        /// Create or update objects from manifests in one atomic change
+        /// Create or update objects from manifests, atomically
         #[command(
             after_help = examples!["apply -f site/", "apply -f app.yaml -f settings.yaml --yes", "apply -f - < site.yaml"],
             after_long_help = manifest::FORMAT_HELP
@@ -326,6 +344,9 @@ pub enum Command {
     /// the saved login.
     #[command(after_help = examples!["git-credential get"])]
     GitCredential(git_credential::GitCredential),
+    /// List all commands, the global options and the exit codes
+    #[command(after_help = examples!["commands"])]
+    Commands,
     /// Generate a shell completion script
     #[command(after_help = examples![
         "completion bash > /etc/bash_completion.d/onward",
@@ -336,18 +357,19 @@ pub enum Command {
 }
 
 /// The global options honoured by the commands that run locally or name their own cluster.
-pub const HEEDING: [(&str, &[&str]); 5] = [
+pub const HEEDING: [(&str, &[&str]); 6] = [
     ("cloud", &["output", "quiet"]),
     ("login", &["ca", "output", "timeout", "quiet"]),
     ("logout", &["output", "timeout", "quiet"]),
     ("git-credential", &[]),
+    ("commands", &[]),
     ("completion", &[]),
 ];
 
 /// Runs a client command. `root` is the command tree of the whole program, which completion scripts are made of.
-pub async fn run(global: Global, command: Command, root: fn() -> clap::Command) -> ExitCode {
+pub async fn run(global: Global, typed: Typed, command: Command, root: fn() -> clap::Command) -> ExitCode {
     let environment = Environment::of_process();
-    ExitCode::from(execute(global, &environment, command, root, Streams::standard()).await)
+    ExitCode::from(execute(global, typed, &environment, command, root, Streams::standard()).await)
 }
 
 /// Shows the result of a command that needs no cluster: `value` for programs, `text` for people.
@@ -356,7 +378,7 @@ pub fn show<T: Serialize>(
     value: &T,
     text: impl FnOnce(&T) -> String,
 ) -> std::io::Result<()> {
-    let mut output = Output::new(Streams::standard(), global.output, global.quiet);
+    let mut output = Output::new(Streams::standard(), global);
     output
         .show(value, text)
         .map_err(|failure| std::io::Error::other(failure.to_string()))
@@ -364,7 +386,7 @@ pub fn show<T: Serialize>(
 
 /// Warns if standard output, which is about to receive a secret, is a file that others may read.
 pub fn warn_of_readers(global: &Global) {
-    Output::new(Streams::standard(), global.output, global.quiet).warn_of_readers();
+    Output::new(Streams::standard(), global).warn_of_readers();
 }
 
 /// Invites one server to join within `valid`; returns the command to run there.
@@ -374,7 +396,7 @@ pub async fn invitation(client: &Client, valid: Duration) -> std::result::Result
 
 /// A secret on standard input, which a terminal does not show while it is typed.
 pub fn secret(global: &Global, what: &str) -> std::io::Result<String> {
-    let mut output = Output::new(Streams::standard(), global.output, global.quiet);
+    let mut output = Output::new(Streams::standard(), global);
     output
         .secret(what)
         .map_err(|failure| std::io::Error::other(failure.to_string()))
@@ -383,13 +405,15 @@ pub fn secret(global: &Global, what: &str) -> std::io::Result<String> {
 /// As [`run`], on these streams; answers with the number of the exit code.
 async fn execute(
     global: Global,
+    typed: Typed,
     environment: &Environment,
     command: Command,
     root: fn() -> clap::Command,
     streams: Streams,
 ) -> u8 {
-    let mut output = Output::new(streams, global.output, global.quiet);
-    let result = Box::pin(dispatch(&global, environment, command, root, &mut output)).await;
+    let mut output = Output::new(streams, &global);
+    let result = Box::pin(dispatch(&global, typed, environment, command, root, &mut output)).await;
+    output.clear_step();
     match result {
         Ok(()) => 0,
         Err(failure) => {
@@ -401,6 +425,7 @@ async fn execute(
 
 async fn dispatch(
     global: &Global,
+    typed: Typed,
     environment: &Environment,
     command: Command,
     root: fn() -> clap::Command,
@@ -408,15 +433,24 @@ async fn dispatch(
 ) -> Result {
     let lists_machines = matches!(&command, Command::Online(online) if matches!(**online, Online::Machine(machines::Command::List(_))));
     if output.ansible() && !lists_machines {
-        return Err(shell::Failure::usage(
+        return Err(Failure::usage(
             "`-o ansible` is supported only by `onward machine list`",
         ));
     }
     match command {
         Command::Online(command) => {
-            let mut session = Session::open(global, environment, output)?;
+            if let Some((_, app)) = typed.names.first().filter(|_| typed.is_app_inferred) {
+                output.message(&format!("using app {app}, from this repository's Git remote"));
+            }
+            for name in &typed.flags_as_variables {
+                let doubt =
+                    format!("`{name}=...` sets an environment variable, whereas the option is `--{name}`");
+                output.confirm_or_warn(&doubt, "continue", typed.yes)?;
+            }
+            let mut session = Session::open(global, typed, environment, output)?;
             let result = run_online(&mut session, *command).await;
-            result
+            suggest_name(&session, result)
+                .await
                 .map_err(|failure| failure.after(session.client.has_written()))
                 .map_err(|failure| environment.suggest_socket(global, failure))
                 .map_err(|failure| environment.explain_unused_login(global, failure))
@@ -425,6 +459,21 @@ async fn dispatch(
         Command::Cloud(command) => cloud::run(environment, output, *command).await,
         Command::Logout => login::logout(global, environment, output).await,
         Command::GitCredential(arguments) => git_credential::run(environment, output, &arguments),
+        Command::Commands => output.bytes(help::all_commands(root()).as_bytes()),
         Command::Completion(arguments) => completion::run(output, &arguments, root()),
     }
+}
+
+/// Adds a suggestion to the failure of a command that has a name which looks like a typo.
+async fn suggest_name(session: &Session<'_>, result: Result) -> Result {
+    if !matches!(result, Err(Failure::Refused(_) | Failure::Usage(_))) {
+        return result;
+    }
+    for (kind, name) in &session.typed.names {
+        if let Some(similar) = similar_name(session, *kind, name).await {
+            let (noun, _) = kind.words();
+            return result.map_err(|failure| failure.and(&format!("\ndid you mean {noun} `{similar}`?")));
+        }
+    }
+    result
 }

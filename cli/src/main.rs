@@ -1,6 +1,6 @@
 //! The `onward-cli` binary: the client commands without the server, for laptops.
 
-use clap::{CommandFactory, FromArgMatches, Parser};
+use clap::{CommandFactory, Parser};
 use std::process::ExitCode;
 
 /// The client for Onward, a replicated control plane for a data center.
@@ -22,15 +22,13 @@ fn program() -> clap::Command {
     };
     let program =
         Arguments::command().mut_subcommand("cloud", |it| it.mut_subcommand("create", require_executable));
-    onward_cli::help::grouped(onward_cli::shown_where_heeded(program, &onward_cli::HEEDING))
+    onward_cli::prepared(program, &onward_cli::HEEDING)
 }
 
 fn run() -> std::io::Result<ExitCode> {
-    let mut parser = program();
-    let parsed = Arguments::from_arg_matches(&parser.get_matches_mut());
-    let Arguments { global, command } = parsed.unwrap_or_else(|error| error.format(&mut parser).exit());
+    let (Arguments { global, command }, typed) = onward_cli::parse(&program());
     let runtime = tokio::runtime::Runtime::new()?;
-    Ok(runtime.block_on(onward_cli::run(global, command, program)))
+    Ok(runtime.block_on(onward_cli::run(global, typed, command, program)))
 }
 
 fn main() -> std::io::Result<ExitCode> {

@@ -3,6 +3,7 @@
 use super::{Config, Member, data_dir_in};
 use clap::Args;
 use onward_appliers_deployments as deployments;
+use onward_cli::MORE;
 use onward_servers_dns as dns;
 use std::net::SocketAddr;
 use std::path::PathBuf;
@@ -17,7 +18,7 @@ pub struct Flags {
     #[arg(long, env = "ONWARD_DATA_DIR", value_name = "DIR")]
     pub(super) data_dir: Option<PathBuf>,
     /// This node's ID in the list of initial members; IDs are never reused
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", help_heading = MORE)]
     pub(super) node_id: Option<u64>,
     /// The cluster name; nodes with a different cluster name are rejected
     #[arg(long, value_name = "NAME")]
@@ -26,20 +27,20 @@ pub struct Flags {
     #[arg(long, value_name = "ADDR")]
     pub(super) http_listen: Option<SocketAddr>,
     /// The URL that clients and other servers use to reach the HTTP API
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = MORE)]
     pub(super) http_advertise: Option<String>,
     /// The listen address for connections from other servers
     #[arg(long, value_name = "ADDR")]
     pub(super) peer_listen: Option<SocketAddr>,
     /// The address that other servers use to reach this node
-    #[arg(long, value_name = "HOST:PORT")]
+    #[arg(long, value_name = "HOST:PORT", help_heading = MORE)]
     pub(super) peer_advertise: Option<String>,
     #[command(flatten)]
     pub(super) dns: dns::Flags,
     #[command(flatten)]
     pub(super) ingress: deployments::config::Flags,
     /// An initial member, as ID=PEER_HOST:PORT,HTTP_URL. Repeat for each member, and use the same list on every server
-    #[arg(long = "member", value_name = "ID=PEER,URL")]
+    #[arg(long = "member", value_name = "ID=PEER,URL", help_heading = MORE)]
     pub(super) members: Vec<Member>,
     /// Join a running cluster through the peer address of any of its members
     #[arg(long, value_name = "HOST:PORT", conflicts_with_all = ["node_id", "members"])]
@@ -48,10 +49,10 @@ pub struct Flags {
     #[arg(long, value_name = "ID")]
     pub(super) replaces: Option<u64>,
     /// Join as an observer, which never votes and belongs to the standby site. Requires --join or the `join` setting
-    #[arg(long, conflicts_with = "replaces")]
+    #[arg(long, conflicts_with = "replaces", help_heading = MORE)]
     pub(super) observer: bool,
     /// Create a new single-node cluster if the data directory is empty
-    #[arg(long = "bootstrap", alias = "found", conflicts_with = "join")]
+    #[arg(long = "bootstrap", alias = "found", conflicts_with = "join", help_heading = MORE)]
     pub found: bool,
     /// Exit when the parent process exits
     #[arg(long, hide = true)]

@@ -9,7 +9,7 @@ const INTRODUCTION: &str = "# CLI reference
 
 The `onward` binary is both the server and the command-line client. This page lists every command, the
 [global options](#global-options) and the [exit codes](#exit-codes). Run `onward COMMAND --help` to see the same
-information in a terminal.";
+information in a terminal. [CLI conventions](cli-conventions.md) has the rules that all commands share.";
 
 #[test]
 fn cli_reference_is_current() {

@@ -216,18 +216,22 @@ fn run_steps(shell: &mut Shell, path: &str, steps: &[Step]) {
 }
 
 #[test]
-fn the_tour_in_the_readme() {
+fn the_readme_and_the_tour() {
     if crate::support::lacks_user_namespaces() {
         return;
     }
     let page = fs::read_to_string("README.md").expect("the README exists");
     let mut steps = parse(&page.replace("/tmp/notes", "~/notes"));
+    // Both pages start the same cluster.
+    let mut tour = parse(&fs::read_to_string("docs/tutorial/tour.md").expect("the tour exists"));
+    assert_eq!(tour.remove(0).commands, steps[1].commands);
+    steps.append(&mut tour);
     let [_make, dev, push, machines, history] = &mut steps[..] else {
-        panic!("the README has other blocks of commands");
+        panic!("the pages have other blocks of commands");
     };
     dev.mode = Mode::Background;
     dev.expected = "Press Ctrl-C to stop the cluster.".to_owned();
-    push.expected = "hello\n...https://notes-draft.apps.onward.internal...".to_owned();
+    push.expected = "hello".to_owned();
     // It reads from followers, which may lag.
     machines.mode = Mode::Retry;
     machines.commands.insert_str(0, "cd ~/checkout\n");

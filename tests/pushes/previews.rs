@@ -28,9 +28,14 @@ fn a_preview_gets_variables_and_runs_migrations_only_after_previews_are_declared
     assert!(said.contains("status 1; this preview is isolated"), "{said}");
 
     let said = told(&cluster, "app set shop --previews {branch}.shop.test");
-    assert!(said.contains("warning: previews of `shop` inherit"), "{said}");
+    assert!(!said.contains("inherit"), "{said}");
     clone.write("Procfile", "web: exec python3 app.py\n");
     clone.commit("three");
     clone.git("push onward main:second");
-    shows(&cluster, "second.shop.test", "three live");
+    shows(&cluster, "second.shop.test", "three -");
+
+    let said = told(&cluster, "app set shop --preview-inherit");
+    assert!(said.contains("warning: previews of `shop` inherit"), "{said}");
+    clone.git("push onward main:third");
+    shows(&cluster, "third.shop.test", "three live");
 }

@@ -11,7 +11,7 @@ const BUILD: &str = r#"build: printf x >>"$CACHE_DIR/count"; cp "$CACHE_DIR/coun
 fn a_change_of_settings_runs_the_code_that_serves_and_can_be_undone() {
     let (cluster, source) = (Cluster::start(1), Source::new());
     declare(&cluster, "web", &[RUN, BUILD, "env: {KEPT: here}"]);
-    assert!(source.deploy(&cluster, "web").contains("http://web.test"));
+    assert!(source.deploy(&cluster, "web").contains("https://web.test"));
     let requests = Requests::start(&cluster);
     source.write("version", "two");
     source.deploy(&cluster, "web");
@@ -63,9 +63,9 @@ fn a_build_is_handed_on_or_made_anew() {
     declare(&cluster, "live", &[RUN, "build: exit 1", "env: {GREETING: all}"]);
     assert!(cluster.refusal(&["promote", "stage", "live"]).contains("`stage`"));
     source.deploy(&cluster, "stage");
-    assert!(told(&cluster, "deploy stage").contains("reusing     build 1"));
+    assert!(told(&cluster, "deploy stage --verbose").contains("reusing     build 1"));
     assert_eq!(ask(&cluster, "stage/built"), "x");
-    assert!(told(&cluster, "deploy stage --rebuild").contains("building    build 2"));
+    assert!(told(&cluster, "deploy stage --rebuild --verbose").contains("building    build 2"));
     assert_eq!(ask(&cluster, "stage/built"), "x");
     source.write("README", "another source");
     source.deploy(&cluster, "stage");

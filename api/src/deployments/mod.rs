@@ -61,7 +61,7 @@ happens_to_app!(
 
 fn missing(app: &Name) -> Problem {
     NOT_FOUND.because(format!(
-        "app `{app}` not found; create it with `onward app set {app}`, or see `onward app list`"
+        "app `{app}` not found; see `onward app list`, or create it with `onward app create {app}`"
     ))
 }
 

@@ -1,6 +1,6 @@
 //! `onward role`: the permissions of tokens.
 
-use crate::shell::{Cell, Details, Result, Session, Table, commands, examples};
+use crate::shell::{Cell, Details, Kind, Result, Session, Table, check_name, commands, examples};
 use clap::Args;
 use onward_api_client::wire::access::Rules;
 
@@ -14,7 +14,7 @@ commands! {
         #[command(after_help = examples!["role get developer"])]
         Get(Get) => get,
         /// Create or replace a role; the change applies to existing tokens immediately
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "role set site-writer --allow 'read,write kv/site/*'",
             "role set builder --allow 'write app/web' --allow 'read machine'",
         ])]
@@ -88,6 +88,7 @@ async fn get(session: &mut Session<'_>, Get { name }: Get) -> Result {
 }
 
 async fn set(session: &mut Session<'_>, Set { name, allow, expect }: Set) -> Result {
+    check_name(session, Kind::Role, &name).await?;
     let rules = Rules { rules: allow };
     let done = session.client.role_set(&name, &rules, expect).await?;
     session.output.done(&done, |done| {

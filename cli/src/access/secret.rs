@@ -1,6 +1,6 @@
 //! `onward secret`: encrypted values for apps, settings and scripts.
 
-use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples};
+use crate::shell::{Cell, Failure, Kind, Result, Session, Table, check_name, commands, examples};
 use clap::Args;
 use std::path::PathBuf;
 
@@ -8,7 +8,7 @@ commands! {
     /// Commands on secrets.
     Command by run {
         /// Create or update a secret, reading its value from standard input
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "secret put db-password   prompt for the value",
             "secret put db-password < password",
             "secret put tls-key --file key.pem",
@@ -62,6 +62,7 @@ pub struct Remove {
 }
 
 async fn put(session: &mut Session<'_>, Put { name, file }: Put) -> Result {
+    check_name(session, Kind::Secret, &name).await?;
     let value = match file {
         Some(file) => std::fs::read(&file)
             .map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))?,

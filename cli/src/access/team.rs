@@ -1,6 +1,8 @@
 //! `onward team`: teams, their quotas and what they own.
 
 use super::team_life_cycle::{self as life_cycle, Delete, end_date};
+use crate::shell::MORE;
+use crate::shell::units::mib;
 use crate::shell::{
     Cell, Details, Failure, Result, Session, Table, Tone, commands, exact, examples, printable, size,
 };
@@ -15,7 +17,7 @@ commands! {
         /// Create a team; add members with `onward token create NAME --team TEAM`
         #[command(after_help = examples![
             "team create physics",
-            "team create course-1 --apps 3 --storage 500 --containers-only true",
+            "team create course-1 --apps 3 --storage 500M --containers-only true",
         ])]
         Create(Change) => create,
         /// List teams with their usage and quotas
@@ -25,10 +27,10 @@ commands! {
         #[command(after_help = examples!["team get physics"])]
         Get(Named) => get,
         /// Change a team's quota
-        #[command(after_help = examples!["team set physics --replicas 20 --memory 8192", "team set physics --unset memory"])]
+        #[command(after_help = examples!["team set physics --replicas 20 --memory 8G", "team set physics --unset memory"])]
         Set(Change) => set,
         /// Show or change the quota of teams that do not set their own
-        #[command(after_help = examples!["team defaults", "team defaults --apps 5 --disk 2048", "team defaults --isolate-network true"])]
+        #[command(after_help = examples!["team defaults", "team defaults --apps 5 --disk 2G", "team defaults --isolate-network true"])]
         Defaults(Defaults) => defaults,
         /// Move apps, secrets and files to a team, or reserve free names for it
         ///
@@ -50,7 +52,7 @@ commands! {
         /// Delete an empty team, or with --purge a team and everything that it owns
         #[command(visible_alias = "rm", alias = "remove", after_help = examples![
             "team delete physics",
-            "team delete physics --purge --plan",
+            "team delete physics --purge --dry-run",
             "team delete physics --purge --export physics-2027",
         ])]
         Delete(Delete) => life_cycle::delete,
@@ -95,26 +97,26 @@ pub struct Limits {
     /// The maximum number of replicas of all apps
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u64>,
-    /// The maximum sum of the memory limits of all replicas, in MiB
-    #[arg(long, value_name = "MIB")]
+    /// The maximum sum of the memory limits of all replicas, such as 512M or 8G
+    #[arg(long, value_name = "SIZE", value_parser = mib::<u64>)]
     memory: Option<u64>,
     /// The maximum sum of the CPU limits of all replicas, such as 4 or 0.5
     #[arg(long, value_name = "CORES", value_parser = milli_cores)]
     cpus: Option<u64>,
-    /// The maximum size of all files, repositories and backups, in MiB
-    #[arg(long, value_name = "MIB")]
+    /// The maximum size of all files, repositories and backups, such as 512M or 8G
+    #[arg(long, value_name = "SIZE", value_parser = mib::<u64>)]
     storage: Option<u64>,
-    /// The maximum size of all data, builds, caches, logs and temporary files on each node, in MiB
-    #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u64).range(1..))]
+    /// The maximum size of all data, builds, caches, logs and temporary files on each node, such as 512M or 8G
+    #[arg(long, value_name = "SIZE", value_parser = disk_limit)]
     disk: Option<u64>,
     /// The maximum number of processes and threads outside containers, on each machine
-    #[arg(long, value_name = "COUNT")]
+    #[arg(long, value_name = "COUNT", help_heading = MORE)]
     processes: Option<u64>,
     /// The domains that routes may use, separated by commas; '' allows only the built-in addresses of apps
     #[arg(long, value_name = "DOMAINS", value_delimiter = ',')]
     domains: Option<Vec<String>>,
     /// Whether builds and apps must run in containers
-    #[arg(long, value_name = "BOOL")]
+    #[arg(long, value_name = "BOOL", help_heading = MORE)]
     containers_only: Option<bool>,
     /// Remove a limit; may be repeated
     #[arg(long, value_name = "LIMIT", value_delimiter = ',')]
@@ -153,6 +155,13 @@ pub struct Share {
     /// The other team
     #[arg(long, value_name = "TEAM")]
     with: String,
+}
+
+fn disk_limit(text: &str) -> std::result::Result<u64, String> {
+    match mib(text)? {
+        0 => Err("expected at least 1M; to remove the limit, use `--unset disk`".to_owned()),
+        mib => Ok(mib),
+    }
 }
 
 fn milli_cores(text: &str) -> std::result::Result<u64, String> {

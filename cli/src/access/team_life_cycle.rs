@@ -22,7 +22,7 @@ pub struct Delete {
     #[arg(long)]
     purge: bool,
     /// Only show what --purge would delete
-    #[arg(long, alias = "dry-run", requires = "purge")]
+    #[arg(long = "dry-run", alias = "plan", requires = "purge")]
     plan: bool,
     /// First save the team's manifests, repositories, secrets, files, data and databases in this new directory
     #[arg(long, value_name = "DIR", requires = "purge")]

@@ -1,6 +1,8 @@
 //! Chooses the AWS region and credentials, by the conventions of the AWS CLI.
 
 use super::state::Location;
+use crate::shell::MORE;
+use crate::shell::units::seconds;
 use crate::shell::{Failure, Result, read_text};
 use clap::Args;
 use onward_cloud::Credentials;
@@ -19,10 +21,10 @@ pub struct Account {
     #[arg(long, value_name = "NAME")]
     profile: Option<String>,
     /// The URL of an EC2-compatible API to use instead of AWS. Defaults to AWS_ENDPOINT_URL
-    #[arg(long, value_name = "URL")]
+    #[arg(long, value_name = "URL", help_heading = MORE)]
     endpoint: Option<String>,
-    /// How long to wait for each step, in seconds
-    #[arg(long, value_name = "SECONDS", default_value_t = 600)]
+    /// How long to wait for each step
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u32>, default_value = "10m", help_heading = MORE)]
     pub(super) wait: u32,
 }
 

@@ -5,6 +5,8 @@ use super::resources::{Provisioner, Resources, not_in_account, resource_name};
 use super::server::{self, Executable, Installer, RECOVERY_KEY_FILE};
 use super::ssh::Ssh;
 use super::state::{Directory, ServerOptions, State};
+use crate::shell::MORE;
+use crate::shell::units::gib;
 use crate::shell::{Details, Environment, Failure, Output, Result, read_text};
 use clap::Args;
 use ipnet::Ipv4Net;
@@ -30,20 +32,20 @@ pub struct Create {
     /// The EC2 instance type [default: t3.medium, or t4g.medium for ARM]
     #[arg(long, value_name = "TYPE")]
     instance_type: Option<String>,
-    /// The size of the disk, in GiB [default: 40]
-    #[arg(long, value_name = "GIB", value_parser = clap::value_parser!(u32).range(8..=16384))]
+    /// The size of the disk [default: 40G]
+    #[arg(long, value_name = "SIZE", value_parser = disk_size)]
     disk: Option<u32>,
     /// An image with systemd and cloud-init [default: the newest Debian 13]
-    #[arg(long, value_name = "AMI")]
+    #[arg(long, value_name = "AMI", help_heading = MORE)]
     image: Option<String>,
     /// The image's default user [default: admin]
-    #[arg(long, value_name = "USER", value_parser = user)]
+    #[arg(long, value_name = "USER", value_parser = user, help_heading = MORE)]
     ssh_user: Option<String>,
     /// A subnet with a route to the internet [default: a subnet of the default VPC]
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", help_heading = MORE)]
     subnet: Option<String>,
     /// A shell script that runs as root before Onward starts [default: installs Git and Docker with apt-get]
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = MORE)]
     setup: Option<PathBuf>,
     /// The Onward executable to install [default: this one]
     #[arg(long, value_name = "FILE")]
@@ -51,6 +53,11 @@ pub struct Create {
     /// Do not ask for confirmation
     #[arg(long, short)]
     yes: bool,
+}
+
+fn disk_size(text: &str) -> std::result::Result<u32, String> {
+    let size = Some(gib(text)?).filter(|size| (8..=16384).contains(size));
+    size.ok_or_else(|| "expected a size from 8G to 16T".to_owned())
 }
 
 fn network(text: &str) -> std::result::Result<String, String> {

@@ -10,11 +10,10 @@ use crate::shell::platform;
 use crate::shell::{Cell, Details, Failure, Result, Session, Tone, age, count, may_write, size};
 use clap::Args;
 use onward_api_client::backup::Summary;
-use onward_api_client::client::Paging;
-use onward_api_client::client::{Consistency, Download, Error};
-use onward_api_client::wire::Time;
-use onward_api_client::wire::backup::{KnownTo, Schedule};
+use onward_api_client::client::{Client, Consistency, Download, Error, Paging};
+use onward_api_client::wire::backup::{Backups, KnownTo, Schedule};
 use onward_api_client::wire::latest::apps::App;
+use onward_api_client::wire::{Stamped, Time};
 use serde::Serialize;
 use std::fs::{File, TryLockError};
 use std::io::Write;
@@ -173,17 +172,20 @@ async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
     }
 }
 
-/// Shows the scheduled backups as reported by the leader, which takes them.
+/// The scheduled backups as reported by the leader, which takes them.
+pub(crate) async fn scheduled_backups(client: &Client) -> std::result::Result<Stamped<Backups>, Error> {
+    if client.consistency() == Consistency::Local {
+        return client.backups().await;
+    }
+    match client.backups_as_leader_sees().await {
+        // A server of an earlier release answers for itself alone.
+        Err(Error::Refused(problem)) if problem.code == "query_invalid" => client.backups().await,
+        answer => answer,
+    }
+}
+
 pub(crate) async fn show(session: &mut Session<'_>, (): ()) -> Result {
-    let client = &session.client;
-    let answer = match client.consistency() {
-        Consistency::Local => client.backups().await?,
-        _ => match client.backups_as_leader_sees().await {
-            // A server of an earlier release answers for itself alone.
-            Err(Error::Refused(problem)) if problem.code == "query_invalid" => client.backups().await?,
-            answer => answer?,
-        },
-    };
+    let answer = scheduled_backups(&session.client).await?;
     let now = session.now;
     let color = session.output.color();
     session.output.show(&answer, |answer| {

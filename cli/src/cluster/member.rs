@@ -25,7 +25,7 @@ pub struct Add {
 #[derive(Debug, Args)]
 pub struct Replace {
     /// The ID of the member to remove
-    #[arg(value_name = "NODE")]
+    #[arg(value_name = "ID")]
     node: u64,
     /// The new node's peer address. Defaults to the old node's address
     #[arg(value_name = "HOST:PORT")]
@@ -43,7 +43,7 @@ pub struct Replace {
 #[derive(Debug, Args)]
 pub struct Remove {
     /// The ID of the member to remove
-    #[arg(value_name = "NODE")]
+    #[arg(value_name = "ID")]
     node: u64,
     #[command(flatten)]
     data: DataOptions,
@@ -56,7 +56,7 @@ pub struct Remove {
 #[derive(Debug, Args)]
 pub struct Transfer {
     /// The ID of the voter that should become leader. Defaults to the most up-to-date voter
-    #[arg(long, value_name = "NODE")]
+    #[arg(long, value_name = "ID")]
     to: Option<u64>,
 }
 

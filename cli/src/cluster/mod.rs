@@ -1,6 +1,6 @@
 //! `onward cluster`: the cluster itself.
 
-mod backup;
+pub(crate) mod backup;
 pub(crate) mod invite;
 mod keys;
 mod lagging;

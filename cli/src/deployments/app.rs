@@ -2,8 +2,8 @@
 
 use super::follow::{Wait, follow};
 use super::reason::failures_view;
-use super::{addons, backup_files, backups, create, declare, init, tables};
-use crate::shell::{Details, Result, Session, commands, examples, printable};
+use super::{addons, backup_files, backups, create, declare, deploy_table, init, tables};
+use crate::shell::{Details, Listed, Result, Session, commands, examples, printable};
 use clap::Args;
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::addons::Addon;
@@ -20,6 +20,16 @@ commands! {
         /// Show an app
         #[command(after_help = examples!["app get hello", "app get hello -o yaml"])]
         Get(Name) => get,
+        /// Create an app
+        ///
+        /// Without a source, the app waits for `git push` or `onward deploy APP --from DIR`. With --image or --repository, it
+        /// is deployed immediately. This command accepts all options of `onward app set`.
+        #[command(alias = "new", mut_args = declare::only_usual_flags, after_help = examples![
+            "app create blog",
+            "app create web --image nginx:1.27 --port 80",
+            "app create shop --repository https://git.example/shop.git DEBUG=0 --memory 512M",
+        ])]
+        Create(Box<declare::Set>) => declare::create,
         /// Write `onward.yaml` for the code in the current directory, and create the app
         #[command(after_help = examples![
             "app init",
@@ -27,14 +37,15 @@ commands! {
             "app init --no-create   only write onward.yaml",
         ])]
         Init(init::Init) => init::run,
-        /// Create or update an app; changed settings are rolled out immediately with the currently deployed code
+        /// Change the configuration of an app
+        ///
+        /// The changes are rolled out immediately, with the code that is already deployed. With --repository, --image or
+        /// --archive, this command also creates an app.
         #[command(after_help = examples![
+            "app set shop --memory 512M --health /healthz",
+            "app set shop --image registry.example/shop:1.4",
             "app set hello --repository https://git.example/hello.git --run './serve' --route hello.example/",
-            "app set shop --image registry.example/shop:1.4 --route shop.example",
-            "app set blog --archive blog.tar.gz --run './serve'   then run `onward deploy blog --from DIR`",
-            "app set docs --archive docs.tar.gz --static . --route docs.example   then run `onward deploy \
-             docs --from DIR`",
-            "app set shop GREETING=moon DEBUG- --route www.shop.example",
+            "app set docs --archive docs.tar.gz --static .   then run `onward deploy docs --from DIR`",
             "app set shop --process mail='./manage.py send_mail' --unset jobs.nightly",
             "app set shop --env-file .env",
             "app set shop --detect --needs postgres,redis --system-package libvips42",
@@ -44,7 +55,9 @@ commands! {
         /// Show the webhook URL and secret to configure on your Git server
         #[command(name = "webhook", alias = "hook", after_help = examples!["app webhook hello"])]
         Hook(Name) => hook,
-        /// Stop an app, and delete it with its settings, releases and backups; its data directory and add-ons remain
+        /// Delete an app
+        ///
+        /// Stops the app, and deletes its settings, releases and backups. Its data directory and add-ons remain.
         #[command(visible_alias = "rm", after_help = examples!["app delete hello --yes"])]
         Delete(Delete) => delete,
         /// Start an app
@@ -59,7 +72,7 @@ commands! {
         /// Restart the current release of an app
         #[command(after_help = examples!["app restart hello", "app restart hello --reason 'new certificates'"])]
         Restart(Restart) => restart,
-        /// List the instances of an app
+        /// List the running and stopped instances of an app
         #[command(after_help = examples!["app instances hello", "app instances hello -o wide"])]
         Instances(ListOf) => instances,
         /// Cancel the rollout in progress; the current release keeps serving
@@ -96,7 +109,7 @@ commands! {
         /// Move an app and its data to another node
         #[command(after_help = examples!["app move shop 3"])]
         Move(backups::Move) => backups::move_to,
-        /// List deploys and rollbacks with their commits, newest first
+        /// List deploys and rollbacks, newest first, and show which is live
         #[command(after_help = examples!["app deploys hello", "app deploys hello --limit 5 -o wide"])]
         Deploys(ListOf) => deploys,
         /// List failed rollout steps and crashed instances, newest first
@@ -109,6 +122,8 @@ commands! {
     /// Commands on releases.
     ReleaseCommand by run_release {
         /// List the releases of an app, newest first
+        ///
+        /// `onward app deploys APP` also lists the deploys that failed.
         #[command(visible_alias = "ls", after_help = examples!["release list hello", "release list hello -o json"])]
         List(ListOf) => releases,
         /// Publish the container image of a release in Onward's registry, and print its name
@@ -178,7 +193,7 @@ pub struct Start {
     #[arg(long)]
     without_data: bool,
     /// Skip the confirmation prompt of --without-data
-    #[arg(short, long, requires = "without_data")]
+    #[arg(short, long)]
     yes: bool,
 }
 
@@ -275,6 +290,9 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
     }
     if !spec.services.is_empty() {
         parts.push(format!("its services ({})", children.join(", ")));
+    }
+    if spec.services.is_empty() && !children.is_empty() {
+        parts.push(format!("its environments and previews ({})", children.join(", ")));
     }
     if spec.source.repository == format!("onward:{app}") {
         parts.push("its Git repository".to_owned());
@@ -389,10 +407,21 @@ async fn deploys(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> Re
     let deploys = session
         .list(limit, async |client, page| client.app_deploys(&app, page).await)
         .await?;
+    let live = live_release(session, &app).await?;
+    let deploys = Listed {
+        items: deploy_table::rows(deploys.items, live),
+        revision: deploys.revision,
+    };
     let now = session.now;
-    session.output.show(&deploys, |deploys| {
-        super::deploy_table::table(&deploys.items, now)
-    })
+    session
+        .output
+        .show(&deploys, |deploys| deploy_table::table(&deploys.items, now))
+}
+
+/// The release that an app serves, or would serve if it were not asleep.
+async fn live_release(session: &Session<'_>, app: &str) -> Result<Option<u64>> {
+    let app = session.client.app_get(app).await?.value;
+    Ok(app.serving.release.filter(|_| app.running))
 }
 
 async fn failures(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> Result {
@@ -423,9 +452,10 @@ async fn releases(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> R
     let releases = session
         .list(limit, async |client, page| client.release_list(&app, page).await)
         .await?;
-    session
-        .output
-        .show(&releases, |releases| tables::release_table(&releases.items, now))
+    let live = live_release(session, &app).await?;
+    session.output.show(&releases, |releases| {
+        tables::release_table(&releases.items, live, now)
+    })
 }
 
 async fn builds(session: &mut Session<'_>, ListOf { app, limit }: ListOf) -> Result {

@@ -54,9 +54,9 @@ pub struct Restore {
 pub struct RestoreOptions {
     /// The backup number [default: the latest backup of data that was not discarded]
     backup: Option<u64>,
-    /// The node to restore to [default: the node that holds the data, or any node if that one is lost]
-    #[arg(long, value_name = "ID")]
-    pub(super) node: Option<u64>,
+    /// The ID or the name of the node to restore to [default: the node that holds the data, or any node if that one is lost]
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
     /// Return to the data from before the last restore, or cancel the restore in progress
     #[arg(long, conflicts_with_all = ["backup", "node"])]
     pub(super) undo: bool,
@@ -66,6 +66,10 @@ pub struct RestoreOptions {
 }
 
 impl RestoreOptions {
+    pub(super) async fn node(&self, session: &Session<'_>) -> Result<Option<u64>> {
+        super::node::resolve_optional(session, self.node.as_deref()).await
+    }
+
     /// Whether the server chooses what to restore.
     pub(super) fn is_default(&self) -> bool {
         self.backup.is_none() && !self.undo
@@ -125,7 +129,7 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
             size(stored)
         ));
     }
-    session.output.show(&found, |found| {
+    session.output.show_list(&found, &found.value.backups, |found| {
         let mut table = Table::new(
             &["BACKUP", "CREATED", "SIZE", "METHOD", "NODE", "VERIFIED", "NOTE"],
             &["CONTENTS"],
@@ -195,9 +199,7 @@ pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<
     let before = backup_files::find(session, app, backup).await?;
     let number = before.backup;
     let requested = session.client.app_backup_verify(app, number).await?.revision;
-    session
-        .output
-        .message(&format!("{app}: verifying backup {number}"));
+    session.output.step(&format!("{app}: verifying backup {number}"));
     let client = session
         .client
         .clone()
@@ -242,7 +244,8 @@ pub(crate) async fn take(session: &mut Session<'_>, app: &str, full: bool) -> Re
 }
 
 pub(super) async fn back_up(session: &mut Session<'_>, BackUp { app, full }: BackUp) -> Result {
-    let done = take(session, &app, full).await?;
+    let taken = take(session, &app, full).await;
+    let done = suggest_addon(session, &app, "backup", taken).await?;
     session.output.done(&done, |done| {
         let made = &done.value.backups[0];
         format!(
@@ -290,17 +293,55 @@ pub(super) async fn restore(session: &mut Session<'_>, arguments: Restore) -> Re
     match (file, from) {
         (Some(file), _) => restore_file(session, &app, &file, options).await,
         (None, Some(from)) if from != app => restore_other(session, &app, from, options).await,
-        (None, _) => restore_own(session, app, options).await,
+        (None, _) => {
+            let result = restore_own(session, app.clone(), options).await;
+            suggest_addon(session, &app, "restore", result).await
+        }
     }
 }
 
+/// Restores an app's data directory from one of its backups.
+pub(crate) async fn restore_files(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
+    restore(
+        session,
+        Restore {
+            app,
+            options,
+            from: None,
+            file: None,
+            path: None,
+        },
+    )
+    .await
+}
+
+/// An app without files of its own was probably named for its database.
+async fn suggest_addon<T>(session: &Session<'_>, app: &str, verb: &str, result: Result<T>) -> Result<T> {
+    if matches!(result, Err(Failure::Refused(_)))
+        && session
+            .client
+            .app_get(app)
+            .await
+            .is_ok_and(|found| found.value.data.is_none())
+        && let Some(addon) = super::addons::of_app(session, app).await.first()
+    {
+        let hint = format!(
+            "\nfor the app's database, run `onward addon {verb} {app} {}`",
+            printable(&addon.addon)
+        );
+        return result.map_err(|failure| failure.and(&hint));
+    }
+    result
+}
+
 async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options: RestoreOptions) -> Result {
+    let node = options.node(session).await?;
     let by_command = backup_files::is_by_command(file)?;
     let what = format!("stop app {app} and replace its data with {}", file.display());
     session.output.confirm(&what, options.yes)?;
     let import = Import {
         by_command,
-        node: options.node,
+        node,
         ..Import::default()
     };
     let revision = backup_files::import(session, app, file, import).await?;
@@ -313,6 +354,7 @@ async fn restore_other(
     from: String,
     options: RestoreOptions,
 ) -> Result {
+    let node = options.node(session).await?;
     let backup = backup_files::find(session, &from, options.backup).await?;
     let what = format!(
         "stop app {app} and replace its data with backup {} of app {from} from {}",
@@ -323,7 +365,7 @@ async fn restore_other(
     let import = Import {
         app: Some(from),
         backup: Some(backup.backup),
-        node: options.node,
+        node,
         ..Import::default()
     };
     let requested = session.client.app_backup_import(app, &import).await?;
@@ -332,11 +374,9 @@ async fn restore_other(
 
 /// Restores one of the app's own backups.
 pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
+    let node = options.node(session).await?;
     let RestoreOptions {
-        backup,
-        node,
-        undo,
-        yes,
+        backup, undo, yes, ..
     } = options;
     if undo {
         return undo_restore(session, &app, yes).await;
@@ -513,11 +553,11 @@ pub(super) async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Re
             return Ok(found);
         };
         if said.as_ref() != Some(&step) {
-            session.output.message(&format!("{app}: {step}"));
+            session.output.step(&format!("{app}: {step}"));
             said = Some(step);
             hint_at = Some(Instant::now() + HINT_AFTER);
         } else if hint_at.take_if(|at| *at < Instant::now()).is_some() {
-            session.output.message("still waiting; if a node is down, this continues once it returns or counts as lost: see `onward alarm list`");
+            session.output.message(&format!("{app}: {step}; still waiting. If a node is down, this continues once it returns or counts as lost: see `onward alarm list`"));
         }
         if found
             .value

@@ -51,7 +51,7 @@ pub struct Selection {
 async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
     let found = session.client.app_data_copies(&app).await?;
     let now = session.now;
-    session.output.show(&found, |found| {
+    session.output.show_list(&found, &found.value.copies, |found| {
         let mut table = Table::new(
             &[
                 "COPY",

@@ -4,7 +4,7 @@ use super::declare::differences;
 use super::follow::{Wait, follow, serving};
 use super::reason::{brief, failures_view};
 use super::tables::{named, short};
-use super::upload;
+use super::{create, upload};
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
 use onward_api_client::client::{Consistency, Paging};
@@ -23,10 +23,10 @@ pub struct Deploy {
     #[arg(required = true, value_name = "APP")]
     apps: Vec<String>,
     /// Upload and deploy this directory or tar archive; files in a directory that match `.gitignore` are skipped
-    #[arg(long, value_name = "DIR", conflicts_with_all = ["reference", "cancel"])]
+    #[arg(long, aliases = ["dir", "path"], value_name = "DIR", conflicts_with_all = ["reference", "cancel"])]
     from: Option<PathBuf>,
     /// The branch, tag or commit to deploy [default: the app's configured ref]
-    #[arg(long = "ref", value_name = "REF")]
+    #[arg(long = "ref", aliases = ["branch", "tag", "commit"], value_name = "REF")]
     reference: Option<String>,
     /// Cancel the rollout in progress; the current release keeps serving
     #[arg(long, conflicts_with_all = ["reference", "no_wait"])]
@@ -64,9 +64,16 @@ pub struct Rollback {
     /// The name of the app
     app: String,
     /// The release number to roll back to [default: the previously live release]
+    #[arg(value_parser = release_number)]
     release: Option<u64>,
     #[command(flatten)]
     wait: Wait,
+}
+
+/// Heroku writes a release as `v12`.
+fn release_number(text: &str) -> std::result::Result<u64, &'static str> {
+    let number = text.strip_prefix('v').unwrap_or(text).parse();
+    number.map_err(|_| "expected a release number from `onward app deploys APP`; to deploy a commit, run `onward deploy APP --ref COMMIT`")
 }
 
 commands! {
@@ -102,6 +109,18 @@ pub struct Get {
 
 /// Asks for deploys and follows them.
 pub(crate) async fn deploy(session: &mut Session<'_>, arguments: Deploy) -> Result {
+    // `deploy shop .` would also deploy the directory to another app, which it would create.
+    if let [app, folder] = &arguments.apps[..]
+        && !upload::is_folder(app)
+        && upload::is_folder(folder)
+        && create::find(session, &upload::named_as(folder)?)
+            .await?
+            .is_none_or(|other| other.spec.archive.is_none())
+    {
+        return Err(Failure::usage(format!(
+            "to deploy a directory to app {app}, run `onward deploy {app} --from {folder}`"
+        )));
+    }
     for app in &arguments.apps {
         match &arguments.from {
             None if upload::is_folder(app) => {
@@ -148,13 +167,18 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
     } else {
         session.client.app_deploy(app, reference.as_deref()).await?
     };
-    if !is_named
-        && let Ok(found) = session.client.app_get(app).await
-        && runs_older_code(session, &found.value).await
-    {
-        tell_left_out(session, &found.value);
+    let mut hint = String::new();
+    if !is_named && let Ok(found) = session.client.app_get(app).await {
+        if runs_older_code(session, &found.value).await {
+            tell_left_out(session, &found.value);
+        }
+        if upload::awaits_first_push(&found.value) {
+            hint = format!("\nto deploy a directory without Git, run `onward deploy {app} --from DIR`");
+        }
     }
-    follow(session, app, queued, &arguments.wait).await
+    follow(session, app, queued, &arguments.wait)
+        .await
+        .map_err(|failure| failure.and(&hint))
 }
 
 /// Whether the app's live code was first released before the code that was last rolled back.
@@ -403,7 +427,7 @@ fn view(rollout: &Rollout, color: bool) -> String {
         .field("rollout", rollout.rollout)
         .field("what", what(&rollout.what))
         .field("step", step_cell(rollout))
-        .field("commit", Cell::maybe(rollout.commit.as_ref()))
+        .field("commit", Cell::maybe(rollout.commit.as_deref().map(short)))
         .field("build", Cell::maybe(rollout.build))
         .field("release", Cell::maybe(rollout.release))
         .field("attempt", rollout.attempt)

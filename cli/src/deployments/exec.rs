@@ -37,9 +37,9 @@ pub struct Run {
     /// The release to run the command in [default: the current release]
     #[arg(long, value_name = "NUMBER")]
     release: Option<u64>,
-    /// The node to run the command on [default: a node that hosts the app]
-    #[arg(long, value_name = "ID")]
-    node: Option<u64>,
+    /// The ID or the name of the node to run the command on [default: a node that hosts the app]
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
     #[command(flatten)]
     what: What,
 }
@@ -66,7 +66,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Run) -> Result {
     let which = WhichInstance {
         new: true,
         release: arguments.release,
-        node: arguments.node,
+        node: super::node::resolve_optional(session, arguments.node.as_deref()).await?,
         ..WhichInstance::default()
     };
     execute(session, &arguments.app, &which, arguments.what).await

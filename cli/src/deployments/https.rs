@@ -1,6 +1,8 @@
 //! `onward https`: the certificates that the ingress presents.
 
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, commands, exact, examples, printable, text};
+use crate::shell::{
+    Cell, Failure, Kind, Result, Session, Table, Tone, check_name, commands, exact, examples, printable, text,
+};
 use clap::Args;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::certificates::{Certificate, GivenCertificate};
@@ -14,7 +16,7 @@ commands! {
         List(()) => list,
         /// Upload a certificate for all nodes to serve; no automatic certificate is ordered for its hosts until it
         /// expires
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "https put shop.example --certificate fullchain.pem --key privkey.pem",
             "https put shop.example --certificate both.pem",
         ])]
@@ -116,6 +118,7 @@ async fn put(
         key,
     }: Put,
 ) -> Result {
+    check_name(session, Kind::Certificate, &name).await?;
     let given = GivenCertificate {
         key: pem(key.as_ref().unwrap_or(&certificate))?,
         certificate: pem(&certificate)?,

@@ -1,8 +1,9 @@
 //! `onward job`: the scheduled and queued jobs of apps.
 
+use super::declare::{self, Rolling, Set};
 use super::logs::watch;
 use super::tasks;
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, exact, examples, shell_word};
 use clap::Args;
 use onward_api_client::client::WhichLogs;
 use onward_api_client::wire::Time;
@@ -15,6 +16,15 @@ commands! {
         /// List an app's jobs with their next run time (UTC), last result and queue
         #[command(visible_alias = "ls", after_help = examples!["job list hello"])]
         List(ListJobs) => list,
+        /// Create a job, which runs a command on a schedule or on demand
+        #[command(after_help = examples![
+            "job create hello backup --schedule '0 3 * * *' -- ./backup.sh",
+            "job create hello report -- './collect && ./report'   one argument is a shell command",
+        ])]
+        Create(Create) => create,
+        /// Delete a job
+        #[command(visible_alias = "rm", after_help = examples!["job delete hello backup"])]
+        Delete(Delete) => delete,
         /// Run a job now and print its output
         #[command(after_help = examples!["job run hello backup", "job run hello backup --no-wait"])]
         Run(RunNow) => run_now,
@@ -43,6 +53,85 @@ pub struct ListJobs {
     app: String,
 }
 
+/// Arguments of `job create`.
+#[derive(Debug, Args)]
+pub struct Create {
+    /// The name of the app
+    app: String,
+    /// The name of the job
+    job: String,
+    /// The cron schedule, in UTC [default: run only on demand]
+    #[arg(long, alias = "cron", value_name = "CRON")]
+    schedule: Option<String>,
+    /// The command and its arguments
+    #[arg(last = true, required = true, value_name = "COMMAND")]
+    command: Vec<String>,
+    #[command(flatten)]
+    rolling: Rolling,
+}
+
+/// Arguments of `job delete`.
+#[derive(Debug, Args)]
+pub struct Delete {
+    /// The name of the app
+    app: String,
+    /// The name of the job
+    job: String,
+    #[command(flatten)]
+    rolling: Rolling,
+}
+
+async fn create(
+    session: &mut Session<'_>,
+    Create {
+        app,
+        job,
+        schedule,
+        command,
+        rolling,
+    }: Create,
+) -> Result {
+    if session
+        .client
+        .app_get(&app)
+        .await?
+        .value
+        .spec
+        .jobs
+        .contains_key(&job)
+    {
+        return Err(Failure::Refused(format!(
+            "app `{app}` already has a job `{job}`; to change it, run `onward app set {app} --job {job} SCHEDULE COMMAND`"
+        )));
+    }
+    let command = match &command[..] {
+        [script] => script.clone(),
+        words => Vec::from_iter(words.iter().map(|word| shell_word(word))).join(" "),
+    };
+    let mut set = Set::of(app, rolling);
+    set.job = vec![job, schedule.unwrap_or_default(), command];
+    declare::set(session, set).await
+}
+
+async fn delete(session: &mut Session<'_>, Delete { app, job, rolling }: Delete) -> Result {
+    if !session
+        .client
+        .app_get(&app)
+        .await?
+        .value
+        .spec
+        .jobs
+        .contains_key(&job)
+    {
+        return Err(Failure::Refused(format!(
+            "app `{app}` has no job `{job}`; see `onward job list {app}`"
+        )));
+    }
+    let mut set = Set::of(app, rolling);
+    set.unset = vec![format!("jobs.{job}")];
+    declare::set(session, set).await
+}
+
 /// Arguments of `job run`.
 #[derive(Debug, Args)]
 pub struct RunNow {
@@ -68,7 +157,9 @@ pub struct Runs {
 async fn list(session: &mut Session<'_>, ListJobs { app }: ListJobs) -> Result {
     let now = session.now;
     let jobs = session.client.job_list(&app).await?;
-    session.output.show(&jobs, |jobs| table(&jobs.value.jobs, now))
+    session
+        .output
+        .show_list(&jobs, &jobs.value.jobs, |jobs| table(&jobs.value.jobs, now))
 }
 
 fn table(jobs: &[Job], now: Time) -> Table {

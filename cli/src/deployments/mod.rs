@@ -10,6 +10,8 @@ mod data;
 pub(crate) mod declare;
 pub(crate) mod deploy;
 mod deploy_table;
+pub(crate) mod domain;
+pub(crate) mod env;
 pub(crate) mod exec;
 mod follow;
 pub(crate) mod git_shell;
@@ -31,3 +33,18 @@ mod upload;
 
 pub(crate) use declare::without_repeated_source;
 pub(crate) use follow::{Wait, deploy_all};
+
+use crate::shell::Result;
+use futures::{StreamExt, TryStreamExt, stream};
+
+/// The rows that `read` returns for each app, in order. Several apps are read concurrently.
+pub(crate) async fn for_each_app<A, R>(
+    apps: &[A],
+    read: impl AsyncFn(&A) -> Result<Vec<R>>,
+) -> Result<Vec<R>> {
+    stream::iter(apps)
+        .map(|app| read(app))
+        .buffered(16)
+        .try_concat()
+        .await
+}

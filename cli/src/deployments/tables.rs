@@ -1,6 +1,7 @@
 //! Apps, releases, builds and instances as people see them.
 
 use super::addons;
+use super::follow::urls;
 use super::reason::brief;
 use super::top::within;
 use crate::shell::{Cell, Details, Table, Tone, age, exact, joined, size};
@@ -144,11 +145,12 @@ pub(super) fn details(
             ("add-ons", addons.join(", ")),
             ("set by onward.yaml", app.repository_fields.join(", ")),
         ])
-        .chain(
-            addresses
-                .into_iter()
-                .flat_map(|it| [("address", it.urls.join(" ")), ("private", it.private.join(" "))]),
-        )
+        .chain(addresses.into_iter().flat_map(|it| {
+            [
+                ("address", urls(it.clone()).join(" ")),
+                ("private", it.private.join(" ")),
+            ]
+        }))
         .chain(figures.into_iter().flat_map(measured))
         .chain(app.notes.iter().map(|note| ("note", note.clone())))
         .filter(|(_, value)| !value.is_empty())
@@ -337,9 +339,9 @@ fn containers(spec: &Spec) -> [(&'static str, String); 5] {
     ]
 }
 
-/// The abbreviated form of a commit id.
+/// A commit ID as Git, a push and the console abbreviate it.
 pub(super) fn short(commit: &str) -> String {
-    commit.chars().take(10).collect()
+    commit.chars().take(7).collect()
 }
 
 /// A ref for display: unchanged, except that the digest of an upload is abbreviated.
@@ -350,10 +352,10 @@ pub(super) fn named(reference: &str) -> String {
     }
 }
 
-pub(super) fn release_table(releases: &[Release], now: Time) -> Table {
+pub(super) fn release_table(releases: &[Release], live: Option<u64>, now: Time) -> Table {
     let mut table = Table::new(
         &[
-            "RELEASE", "COMMIT", "REF", "BUILD", "ROLLOUT", "CREATED", "RUNTIMES",
+            "RELEASE", "COMMIT", "REF", "BUILD", "ROLLOUT", "CREATED", "LIVE", "RUNTIMES",
         ],
         &["GENERATION", "CREATED", "RUN"],
     );
@@ -365,6 +367,10 @@ pub(super) fn release_table(releases: &[Release], now: Time) -> Table {
             Cell::from(release.build),
             Cell::from(release.rollout),
             Cell::from(age(release.created_at, now)),
+            Cell::toned(
+                if live == Some(release.release) { "live" } else { "" },
+                Tone::Good,
+            ),
             Cell::from(release.runtimes.join(", ")),
             Cell::from(release.generation),
             Cell::from(release.created),
@@ -407,7 +413,8 @@ pub(super) fn instance_table(instances: &[Instance]) -> Table {
         ],
         &["ROLLOUT", "PID", "PLACED", "ENDED", "MODIFIED"],
     );
-    for instance in instances {
+    let (ended, running): (Vec<_>, Vec<_>) = instances.iter().partition(|it| it.ended_at.is_some());
+    for instance in running.into_iter().chain(ended) {
         let tone = match instance.state.as_str() {
             "healthy" | "active" => Tone::Good,
             "lost" => Tone::Bad,

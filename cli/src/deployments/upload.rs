@@ -1,10 +1,15 @@
 //! The files of a folder as the source of an app: packed, uploaded, and deployed by their digest.
 
+use super::create;
+use crate::documents;
 use crate::files::put::put;
-use crate::shell::{Failure, Result, Session, count, printable, size};
+use crate::shell::{Failure, Kind, Result, Session, count, dns_label, printable, size};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use ignore::{DirEntry, WalkBuilder};
+use onward_api_client::wire::latest::apps::{App, Spec};
+use onward_api_client::yaml;
+use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fs::{File, FileType};
 use std::io::{self, BufWriter, Read, Write};
@@ -13,6 +18,8 @@ use tar::{EntryType, Header};
 
 /// The most paths that are named of those that are left out.
 const NAMED_MAX: usize = 8;
+const MANIFEST: &str = "onward.yaml";
+const VARIABLES: [&str; 4] = ["env", "secrets", "build_env", "build_secrets"];
 
 /// Whether the app argument is a folder path: app names cannot contain these characters.
 pub(super) fn is_folder(text: &str) -> bool {
@@ -23,36 +30,24 @@ pub(super) fn is_folder(text: &str) -> bool {
 pub(super) fn named_as(folder: &str) -> Result<String> {
     let path = Path::new(folder).canonicalize();
     let path = path.map_err(|error| unreadable(Path::new(folder), &error))?;
-    let name = path.file_name().unwrap_or_default();
-    Ok(name.to_string_lossy().to_lowercase())
+    let name = dns_label(&path.file_name().unwrap_or_default().to_string_lossy());
+    if name.is_empty() {
+        return Err(Failure::usage(format!(
+            "cannot derive an app name from `{folder}`; run `onward deploy APP --from {folder}`"
+        )));
+    }
+    Ok(name)
 }
 
 /// Uploads the files of a folder, or an existing archive, as the source of an app. Returns the digest to deploy.
 pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<String> {
-    let spec = match session.client.app_get(app).await {
-        Err(error) if error.is_not_found() => {
-            session.output.message(&format!(
-                "hint: create the app with `onward app set {app} --archive {app}.tar.gz`, or from a manifest \
-                 with `onward apply -f FILE`; only `git push` reads onward.yaml automatically"
-            ));
-            return Err(error.into());
-        }
-        found => found?.value.spec,
-    };
-    let Some(name) = spec.archive else {
-        let source = spec.source.repository;
-        // An app in a hosted repository starts with settings that only apply to git.
-        let unset = if source.starts_with("onward:") {
-            " --unset push --unset previews"
-        } else {
-            ""
-        };
-        return Err(Failure::usage(format!(
-            "cannot deploy a directory: the source of app {app} is {source}; to switch to uploads, run \
-             `onward app set {app} --archive {app}.tar.gz{unset}`"
-        )));
-    };
+    folder.metadata().map_err(|error| unreadable(folder, &error))?;
+    let present = create::find(session, app).await?;
+    if let Some(present) = &present {
+        refuse_other_source(present)?;
+    }
     if folder.is_file() {
+        let name = archive_name(session, app, present, folder).await?;
         return Ok(put(session, &name, folder, None).await?.value.digest);
     }
     let archive = tempfile::NamedTempFile::new();
@@ -78,13 +73,104 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
             "skipped (excluded by `.gitignore` or not a regular file): {names}{more}"
         ));
     }
+    let name = archive_name(session, app, present, folder).await?;
     let content = put(session, &name, archive.path(), None).await?.value;
     let files = count(files as u64, "file");
     let packed = size(content.size);
     session
         .output
-        .message(&format!("uploaded {files} ({packed} compressed) as `{name}`"));
+        .step(&format!("uploaded {files} ({packed} compressed) as `{name}`"));
     Ok(content.digest)
+}
+
+pub(super) fn awaits_first_push(app: &App) -> bool {
+    app.spec.source.repository == format!("onward:{}", app.name)
+        && app.serving.release.is_none()
+        && app.children.is_empty()
+}
+
+/// An app that is deployed from Git or an image changes its source only on request.
+fn refuse_other_source(present: &App) -> Result {
+    if present.spec.archive.is_some() || (awaits_first_push(present) && present.serving.rollout.is_none()) {
+        return Ok(());
+    }
+    let (app, source) = (&present.name, &present.spec.source.repository);
+    // An app in a hosted repository starts with settings that only apply to Git.
+    let (usual, unset) = if source.starts_with("onward:") {
+        ("push your commits".to_owned(), " --unset push --unset previews")
+    } else {
+        (format!("run `onward deploy {app}`"), "")
+    };
+    Err(Failure::usage(format!(
+        "cannot deploy a directory: the source of app {app} is {source}; {usual}, or switch to uploads with \
+         `onward app set {app} --archive {app}.tar.gz{unset}`"
+    )))
+}
+
+/// The file that holds an app's source. A new app, or one that still waits for its first push, is set up for uploads.
+async fn archive_name(
+    session: &mut Session<'_>,
+    app: &str,
+    present: Option<App>,
+    folder: &Path,
+) -> Result<String> {
+    if let Some(name) = present.as_ref().and_then(|app| app.spec.archive.clone()) {
+        return Ok(name);
+    }
+    let (mut spec, modified) = if let Some(present) = present {
+        (json!(present.spec), present.modified)
+    } else {
+        session
+            .confirm_if_similar(Kind::App, &create::valid_name(app.to_owned())?)
+            .await?;
+        (json!({"detect": true}), 0)
+    };
+    for (field, mut value) in declared_in(session, app, folder)? {
+        // As with a push, variables that a user has set win over the file.
+        let own = spec[&field]
+            .as_object()
+            .filter(|_| VARIABLES.contains(&field.as_str()));
+        if let Some((own, declared)) = own.zip(value.as_object_mut()) {
+            declared.extend(own.clone());
+        }
+        spec[field] = value;
+    }
+    let name = format!("{app}.tar.gz");
+    if let Some(fields) = spec.as_object_mut() {
+        fields.retain(|field, _| !["source", "image", "push", "previews"].contains(&field.as_str()));
+        fields.insert("archive".to_owned(), json!(name));
+    }
+    let spec: Spec = yaml::read(&spec).map_err(|error| Failure::usage(format!("{MANIFEST}: {error}")))?;
+    session.client.app_set(app, &spec, Some(modified)).await?;
+    if modified == 0 {
+        session.output.message(&format!("created app {app}"));
+    }
+    Ok(name)
+}
+
+/// The fields that the directory's manifest sets. Ignoring them could publish an app without its sign-in rules.
+fn declared_in(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<Map<String, Value>> {
+    let file = folder.join(MANIFEST);
+    if !file.is_file() {
+        return Ok(Map::new());
+    }
+    let mut apps = documents::load(&[file], || session.output.read_input())?;
+    apps.retain(|document| document.value["kind"] == "app");
+    let Some(own) = apps.iter().find(|document| document.value["name"] == app) else {
+        let other = apps
+            .first()
+            .and_then(|document| document.value["name"].as_str())
+            .unwrap_or("APP");
+        return Err(Failure::usage(format!(
+            "{MANIFEST} does not declare app `{app}`; change its `name`, or run `onward deploy {} --from {}`",
+            printable(other),
+            folder.display()
+        )));
+    };
+    session.output.message(&format!(
+        "note: {MANIFEST} applies only to the first deploy of a directory; make later changes with `onward app set {app}`"
+    ));
+    Ok(own.value["spec"].as_object().cloned().unwrap_or_default())
 }
 
 fn unreadable(folder: &Path, error: &io::Error) -> Failure {

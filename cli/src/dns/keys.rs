@@ -1,7 +1,7 @@
 //! `onward dns key`, and how zones are signed and copied.
 
 use super::Name;
-use crate::shell::{Cell, Details, Result, Session, Table, commands, exact, examples};
+use crate::shell::{Cell, Details, Kind, Result, Session, Table, check_name, commands, exact, examples};
 use clap::{Args, ValueEnum};
 use onward_api_client::wire::zones::{
     Algorithm, Denial, Grant, Hmac, Key, KeySecret, Origin, SetKey, Sign, Signing, Stage, Zone,
@@ -11,7 +11,7 @@ commands! {
     /// Commands on keys of other servers and programs.
     KeyCommand by run_key {
         /// Create or update a TSIG key for authenticating zone transfers and dynamic updates
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "dns key set certbot --zone example.org --update --name _acme-challenge --type TXT",
             "dns key set secondary --zone example.org --transfer",
         ])]
@@ -99,6 +99,7 @@ async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
         algorithm,
         secret,
     } = arguments;
+    check_name(session, Kind::DnsKey, &key).await?;
     let grant = |zone: String| Grant {
         zone,
         transfer,

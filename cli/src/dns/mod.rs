@@ -5,7 +5,10 @@ mod keys;
 mod records;
 mod reverse;
 
-use crate::shell::{Cell, Result, Session, Table, commands, count, exact, examples, printable};
+use crate::shell::{
+    Cell, Failure, Result, Session, Table, commands, count, exact, examples, is_dns_label, printable,
+};
+use crate::site::settings;
 use clap::Args;
 use keys::{Follow, KeyCommand, SignZone, run_key};
 use onward_api_client::wire::zones::{Difference, Question, Records, Text, Zone};
@@ -49,6 +52,12 @@ commands! {
 commands! {
     /// Commands on zones.
     ZoneCommand by run_zone {
+        /// Create an empty zone
+        #[command(after_help = examples![
+            "dns zone create lab.example",
+            "dns zone create example.org --name-server ns1.example.net --name-server ns2.example.net",
+        ])]
+        Create(Create) => create,
         /// Create or replace a zone from a zone file
         #[command(after_help = examples![
             "dns zone import example.org /etc/bind/db.example.org",
@@ -153,20 +162,22 @@ async fn query(session: &mut Session<'_>, arguments: Query) -> Result {
 async fn recent(session: &mut Session<'_>, (): ()) -> Result {
     let recent = session.client.dns_recent().await?;
     session.say_whose();
-    session.output.show(&recent, |recent| {
-        let mut table = Table::new(&["AT", "CLIENT", "NAME", "TYPE", "ANSWER"], &["TRANSPORT"]);
-        for query in &recent.value.queries {
-            table.push(vec![
-                Cell::from(exact(query.at)),
-                Cell::from(query.client.as_deref().unwrap_or_default()),
-                Cell::from(&query.name),
-                Cell::from(&query.kind),
-                Cell::from(&query.code),
-                Cell::from(&query.transport),
-            ]);
-        }
-        table
-    })
+    session
+        .output
+        .show_list(&recent, &recent.value.queries, |recent| {
+            let mut table = Table::new(&["AT", "CLIENT", "NAME", "TYPE", "ANSWER"], &["TRANSPORT"]);
+            for query in &recent.value.queries {
+                table.push(vec![
+                    Cell::from(exact(query.at)),
+                    Cell::from(query.client.as_deref().unwrap_or_default()),
+                    Cell::from(&query.name),
+                    Cell::from(&query.kind),
+                    Cell::from(&query.code),
+                    Cell::from(&query.transport),
+                ]);
+            }
+            table
+        })
 }
 
 /// The name of a zone.
@@ -194,6 +205,52 @@ impl InView {
             None => self.zone.clone(),
         }
     }
+}
+
+/// Arguments of `dns zone create`.
+#[derive(Debug, Args)]
+pub struct Create {
+    /// The name of the zone
+    zone: String,
+    /// The full name of a name server, for the NS and SOA records; may be repeated [default: `ns` in the zone of the `dns.zone`
+    /// setting]
+    #[arg(long = "name-server", alias = "ns", value_name = "HOST", value_parser = host_name)]
+    name_servers: Vec<String>,
+}
+
+/// A fully qualified name, which is safe in a zone file.
+fn host_name(text: &str) -> std::result::Result<String, &'static str> {
+    let name = text.trim_end_matches('.').to_ascii_lowercase();
+    if !name.split('.').all(is_dns_label) || name.parse::<std::net::IpAddr>().is_ok() {
+        return Err("expected a host name, such as ns1.example.net");
+    }
+    Ok(name + ".")
+}
+
+async fn create(
+    session: &mut Session<'_>,
+    Create {
+        zone,
+        mut name_servers,
+    }: Create,
+) -> Result {
+    if name_servers.is_empty() {
+        name_servers.push(format!(
+            "ns.{}.",
+            settings::dns_zone(session).await?.trim_end_matches('.')
+        ));
+    }
+    let mut text = format!("$TTL 1h\n@ SOA {} hostmaster 1 1d 2h 4w 5m\n", name_servers[0]);
+    text.extend(name_servers.iter().map(|server| format!("@ NS {server}\n")));
+    if !records::create(session, &zone, text).await? {
+        return Err(Failure::Refused(format!(
+            "zone `{zone}` already exists; see `onward dns record list {zone}`"
+        )));
+    }
+    let created = session.client.zone_get(&zone).await?;
+    session.output.done(&created, |_| {
+        format!("created zone {zone}; add a record with `onward dns record add {zone} www A ADDRESS`")
+    })
 }
 
 /// Arguments of `dns zone import`.

@@ -11,7 +11,7 @@ commands! {
     /// Commands on files.
     Command by run {
         /// Upload a file; interrupted uploads are resumed
-        #[command(after_help = examples!["file put boot/vmlinuz ./vmlinuz", "file put boot/vmlinuz ./vmlinuz --expect 0", "file put dumps/shop.sql -   upload from standard input"])]
+        #[command(aliases = ["create", "add"], after_help = examples!["file put boot/vmlinuz ./vmlinuz", "file put boot/vmlinuz ./vmlinuz --expect 0", "file put dumps/shop.sql -   upload from standard input"])]
         Put(put::Put) => put::run,
         /// Download a file to standard output or a local file
         #[command(after_help = examples![

@@ -24,6 +24,7 @@ pub struct Put {
 }
 
 pub(super) async fn run(session: &mut Session<'_>, Put { name, file, expect }: Put) -> Result {
+    let expect = session.expected(expect);
     let put = match file.as_os_str() == "-" {
         true => put(session, &name, input()?.path(), expect).await?,
         false => put(session, &name, &file, expect).await?,

@@ -109,23 +109,18 @@ fn bytes(text: &str) -> std::result::Result<Limit, String> {
     if text == "none" {
         return Ok(None);
     }
-    let rule = || "expected a size such as 512MiB or 10GiB, or `none`".to_owned();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(rule)?;
-    let (number, unit) = text.split_at(digits);
-    let unit = match unit {
-        "B" => 1,
-        "kB" | "KB" => 1_000,
-        "MB" => 1_000_000,
-        "GB" => 1_000_000_000,
-        "TB" => 1_000_000_000_000,
-        "KiB" => 1 << 10,
-        "MiB" => 1 << 20,
-        "GiB" => 1 << 30,
-        "TiB" => 1 << 40,
-        _ => return Err(rule()),
-    };
-    let number: u64 = number.parse().map_err(|_| rule())?;
-    number.checked_mul(unit).map(Some).ok_or_else(rule)
+    // Unlike other sizes, this flag has always read `MB` as a decimal unit.
+    let decimal = [("kB", 3), ("KB", 3), ("MB", 6), ("GB", 9), ("TB", 12)]
+        .into_iter()
+        .find_map(|(unit, zeros)| {
+            text.strip_suffix(unit)?
+                .parse::<u64>()
+                .ok()?
+                .checked_mul(10_u64.pow(zeros))
+        });
+    let size = decimal.or_else(|| crate::shell::units::bytes(text));
+    size.map(Some)
+        .ok_or_else(|| "expected a size such as 512M or 10G, or `none`".to_owned())
 }
 
 async fn follow(session: &mut Session<'_>, Which { after, area }: Which) -> Result {

@@ -98,7 +98,7 @@ async fn set(session: &mut Session<'_>, Set { file, expect, yes }: Set) -> Resul
     for line in &moves {
         session.output.message(line);
     }
-    if !moves.is_empty() && session.output.interactive() {
+    if !moves.is_empty() && session.output.is_interactive() {
         session
             .output
             .confirm(&format!("move {}", count(moves.len() as u64, "machine")), yes)?;

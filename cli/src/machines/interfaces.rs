@@ -18,6 +18,11 @@ pub(super) fn parse(text: &str) -> Result<Interface, String> {
         match spelling::mac_address(item).filter(|_| item.len() > 12 && item.parse::<IpAddr>().is_err()) {
             Some(mac) if interface.mac.is_none() => interface.mac = Some(mac),
             Some(_) => return Err("an interface has one MAC address".to_owned()),
+            None if item.contains(':') && !item.contains('/') && item.parse::<IpAddr>().is_err() => {
+                return Err(format!(
+                    "`{item}` is neither an IP address nor a MAC address of six bytes"
+                ));
+            }
             None => interface.addresses.push(item.to_owned()),
         }
     }

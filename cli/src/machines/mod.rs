@@ -46,6 +46,8 @@ commands! {
         #[command(after_help = examples!["machine get S1001", "machine get hpc-08 -o yaml"])]
         Get(Get) => get,
         /// Register a machine
+        ///
+        /// To give it a fixed IP address, first declare the subnet with `onward network create NAME CIDR`.
         #[command(after_help = examples![
             "machine register S1001 --rack 3 --role worker --name hpc-08",
             "machine register S1003 --rack 3 --role worker --interface eno1=52:54:00:00:00:03,10.20.0.7 --interface ib0=storage",

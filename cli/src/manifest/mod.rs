@@ -161,7 +161,7 @@ async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Plan
         return Err(Failure::Refused(refused(problem, &objects)));
     }
     // Applying deletes nothing, so scripts need no confirmation.
-    if session.output.interactive() {
+    if session.output.is_interactive() {
         session
             .output
             .confirm(&format!("{}; apply", diff::summary(plan)), arguments.yes)?;

@@ -19,7 +19,7 @@ commands! {
         #[command(visible_alias = "ls", after_help = examples!["network address list", "network address list -o json"])]
         List(List) => list,
         /// Create a service address or change the given fields of one, and wait until a server holds it
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "network address set 10.20.0.10 --mode floating",
             "network address set 10.99.0.53 --mode routed --service dns",
         ])]
@@ -129,6 +129,11 @@ fn table(addresses: &[ServiceAddress]) -> Table {
 async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
     let address = arguments.address.to_string();
     let (mut spec, modified) = match session.client.service_address_get(&address).await {
+        Ok(_) if session.typed.creates() => {
+            return Err(Failure::Refused(format!(
+                "service address {address} already exists; to change it, use `onward network address set`"
+            )));
+        }
         Ok(found) => (found.value.spec, found.value.modified),
         Err(error) if error.is_not_found() && arguments.mode.is_some() => (ServiceAddressSpec::default(), 0),
         Err(error) if error.is_not_found() => {

@@ -19,7 +19,7 @@ commands! {
         #[command(after_help = examples!["network get lab", "network get lab -o yaml"])]
         Get(Name) => get,
         /// Create a network, or change the given fields of one
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "network set lab 10.20.0.0/24 --gateway 10.20.0.1 --vlan 20 --reserved 10.20.0.2-10.20.0.19",
             "network set lab --pool 10.20.0.200-10.20.0.250 --option domain-name-servers=10.20.0.10",
             "network set lab6 2001:db8:20::/64",

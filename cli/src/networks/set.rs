@@ -1,6 +1,6 @@
 //! `onward network set`: changes the given fields, and keeps the others.
 
-use crate::shell::{Failure, Result, Session, duration, pair};
+use crate::shell::{Failure, Kind, Result, Session, check_name, duration, pair};
 use clap::Args;
 use onward_api_client::wire::networks::Spec;
 use serde_json::Value;
@@ -42,6 +42,7 @@ pub struct Set {
 }
 
 pub(super) async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    check_name(session, Kind::Network, &arguments.name).await?;
     let name = arguments.name.clone();
     let (spec, modified) = match session.client.network_get(&name).await {
         Ok(found) => (found.value.spec, found.value.modified),

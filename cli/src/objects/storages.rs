@@ -1,5 +1,6 @@
 //! `onward object storage`: storages for ZODB's programs.
 
+use crate::shell::units::mib;
 use crate::shell::{
     Cell, Details, Failure, Result, Session, Table, commands, count, duration, exact, examples, lasted,
     printable, size,
@@ -15,13 +16,13 @@ commands! {
         #[command(visible_alias = "ls", after_help = examples!["object storage list", "object storage list -o wide"])]
         List(()) => list,
         /// Show a storage
-        #[command(after_help = examples!["object storage show main"])]
+        #[command(name = "get", alias = "show", after_help = examples!["object storage get main"])]
         Show(Name) => show,
         /// Create a storage, or change its settings
-        #[command(visible_alias = "create", after_help = examples![
+        #[command(visible_alias = "create", alias = "add", after_help = examples![
             "object storage set main",
             "object storage set main --history 30d   keep old revisions for 30 days",
-            "object storage set main --quota-mib 10240 --keep-unreferenced",
+            "object storage set main --quota 10G --keep-unreferenced",
         ])]
         Set(Set) => set,
         /// Pack a storage: remove old revisions and unreferenced objects
@@ -51,8 +52,8 @@ pub struct Name {
 pub struct Set {
     /// The name of the storage
     storage: String,
-    /// Maximum total size of all revisions, in MiB; 0 means unlimited
-    #[arg(long, value_name = "MIB")]
+    /// Maximum total size of all revisions, such as 10G; 0 means unlimited
+    #[arg(long = "quota", alias = "quota-mib", value_name = "SIZE", value_parser = mib::<u64>)]
     quota_mib: Option<u64>,
     /// How long to keep old revisions; 0 keeps them until you pack the storage
     #[arg(long, value_name = "TIME", value_parser = time)]
@@ -185,19 +186,21 @@ async fn set(session: &mut Session<'_>, set: Set) -> Result {
 async fn programs(session: &mut Session<'_>, (): ()) -> Result {
     let programs = session.client.storage_programs().await?;
     session.say_whose();
-    session.output.show(&programs, |programs| {
-        let mut table = Table::new(&["STORAGE", "ADDRESS", "LABEL", "SINCE"], &["READ ONLY"]);
-        for program in &programs.value.programs {
-            table.push(vec![
-                Cell::from(&program.storage),
-                Cell::from(&program.address),
-                Cell::from(printable(&program.label)),
-                Cell::from(exact(program.since)),
-                Cell::from(if program.read_only { "yes" } else { "no" }),
-            ]);
-        }
-        table
-    })
+    session
+        .output
+        .show_list(&programs, &programs.value.programs, |programs| {
+            let mut table = Table::new(&["STORAGE", "ADDRESS", "LABEL", "SINCE"], &["READ ONLY"]);
+            for program in &programs.value.programs {
+                table.push(vec![
+                    Cell::from(&program.storage),
+                    Cell::from(&program.address),
+                    Cell::from(printable(&program.label)),
+                    Cell::from(exact(program.since)),
+                    Cell::from(if program.read_only { "yes" } else { "no" }),
+                ]);
+            }
+            table
+        })
 }
 
 async fn pack(session: &mut Session<'_>, PackStorage { storage, older_than }: PackStorage) -> Result {

@@ -1,5 +1,7 @@
 //! The options that every client command takes.
 
+use super::Kind;
+use super::units::duration;
 use clap::{Args, Command, ValueEnum};
 use onward_api_client::client::{Client, DEADLINE_DEFAULT};
 use std::path::PathBuf;
@@ -47,9 +49,37 @@ pub struct Global {
     /// Print only results and errors
     #[arg(short, long, global = true, help_heading = HEADING)]
     pub quiet: bool,
+
+    /// Print each step of a deploy, backup or restore
+    #[arg(long, global = true, help_heading = HEADING)]
+    pub verbose: bool,
+}
+
+/// What the shared code knows about the arguments of any command.
+#[derive(Debug, Clone, Default)]
+pub struct Typed {
+    /// The objects that the command is for, beginning with its app.
+    pub(crate) names: Vec<(Kind, String)>,
+    /// Whether the app comes from a Git remote, and not from the arguments.
+    pub(crate) is_app_inferred: bool,
+    /// The variables in the arguments that are named like one of the command's options.
+    pub(crate) flags_as_variables: Vec<String>,
+    /// Whether `--yes` was given.
+    pub(crate) yes: bool,
+    /// The last word of the command's name, which may be an alias.
+    pub(crate) verb: String,
+}
+
+impl Typed {
+    /// Whether the command must not replace an existing object.
+    pub(crate) fn creates(&self) -> bool {
+        self.verb == "create" || self.verb == "add"
+    }
 }
 
 const HEADING: &str = "Client options";
+/// The heading of the flags that `-h` leaves out, if they have no better one.
+pub const MORE: &str = "More options";
 
 /// How long a command waits for a server that may just be starting, unless `--timeout` is given.
 const GRACE: Duration = Duration::from_secs(3);
@@ -66,7 +96,7 @@ impl Global {
 
 /// Hides the global options from help where they have no effect: `heeding` lists commands with the ids of the options
 /// that they honour. The others are still accepted, since scripts may pass them.
-pub fn shown_where_heeded(program: Command, heeding: &[(&str, &[&str])]) -> Command {
+pub(crate) fn shown_where_heeded(program: Command, heeding: &[(&str, &[&str])]) -> Command {
     let options = Global::augment_args(Command::new("onward"));
     program.mut_subcommands(|command| {
         let Some((_, heeded)) = heeding.iter().find(|(name, _)| *name == command.get_name()) else {
@@ -120,48 +150,9 @@ impl FromStr for Consistency {
     }
 }
 
-/// A time with its unit: `500ms`, `10s`, `2m`, `1h`, `30d`. More than zero.
-pub(crate) fn duration(text: &str) -> Result<Duration, String> {
-    let rule = || "expected a positive integer with a unit, such as 500ms, 10s, 2m, 1h or 30d".to_owned();
-    let digits = text.find(|c: char| !c.is_ascii_digit()).ok_or_else(rule)?;
-    let (number, unit) = text.split_at(digits);
-    let number: u64 = number.parse().map_err(|_| rule())?;
-    let unit_ms = match unit {
-        "ms" => 1,
-        "s" => 1000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => 86_400_000,
-        _ => return Err(rule()),
-    };
-    match number.checked_mul(unit_ms) {
-        None | Some(0) => Err(rule()),
-        Some(ms) => Ok(Duration::from_millis(ms)),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn durations_have_units() {
-        assert_eq!(duration("1500ms"), Ok(Duration::from_millis(1500)));
-        assert_eq!(duration("2m"), Ok(Duration::from_secs(120)));
-        for wrong in [
-            "",
-            "5",
-            "s",
-            "0s",
-            "-1s",
-            "1.5s",
-            "1w",
-            "99999999999999999999s",
-            "18446744073709551615h",
-        ] {
-            assert!(duration(wrong).is_err(), "{wrong}");
-        }
-    }
 
     #[test]
     fn consistency_is_named() {

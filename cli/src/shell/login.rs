@@ -135,12 +135,14 @@ impl Environment {
         }
     }
 
-    /// A client of the requested cluster. The saved login is used only if it covers all the servers.
-    pub(crate) fn client(&self, global: &Global) -> Result<Client> {
-        let login = self.login()?;
-        let own = login
-            .as_ref()
-            .map_or(Ok(Vec::new()), |login| urls(&login.servers))?;
+    /// The servers of the saved login.
+    fn saved_servers(&self) -> Result<Vec<Url>> {
+        self.login()?.map_or(Ok(Vec::new()), |login| urls(&login.servers))
+    }
+
+    /// The servers that a command is for.
+    pub(crate) fn servers(&self, global: &Global) -> Result<Vec<Url>> {
+        let own = self.saved_servers()?;
         // A server of the saved login may be named without its `https://`.
         let is = |own: &&Url, text: &str| {
             let bare = own.as_str().strip_prefix("https://");
@@ -162,12 +164,32 @@ impl Environment {
             let rule = "no server specified: --server or ONWARD_SERVER is empty";
             return Err(Failure::usage(rule));
         }
-        let login = login.filter(|_| servers.iter().all(|server| own.contains(server)));
-        let (ca, kept_token) = login.map_or((None, None), |login| (login.ca, Some(login.token)));
-        let trust = match &global.ca {
-            Some(file) => authority(file)?,
-            None => ca.map_or(Trust::System, Trust::Authority),
-        };
+        Ok(servers)
+    }
+
+    /// The saved login, if it covers all the servers.
+    fn login_for(&self, servers: &[Url]) -> Result<Option<Login>> {
+        let own = self.saved_servers()?;
+        Ok(self
+            .login()?
+            .filter(|_| servers.iter().all(|server| own.contains(server))))
+    }
+
+    /// Whom a command trusts to have issued the certificates of its servers.
+    pub(crate) fn trust(&self, global: &Global) -> Result<Trust> {
+        if let Some(file) = &global.ca {
+            return authority(file);
+        }
+        let login = self.login_for(&self.servers(global)?)?;
+        Ok(login
+            .and_then(|login| login.ca)
+            .map_or(Trust::System, Trust::Authority))
+    }
+
+    /// A client of the requested cluster.
+    pub(crate) fn client(&self, global: &Global, trust: Trust) -> Result<Client> {
+        let servers = self.servers(global)?;
+        let kept_token = self.login_for(&servers)?.map(|login| login.token);
         let client = Client::trusting(servers, trust)?;
         match self.token.clone().or(kept_token) {
             Some(token) => Ok(client.with_token(token)?),

@@ -1,6 +1,6 @@
 //! Moments as people write them.
 
-use super::global::duration;
+use super::units::duration;
 use chrono::{DateTime, Datelike, Days, Local, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta, TimeZone};
 use std::fmt::Display;
 

@@ -2,7 +2,7 @@
 //! standard error. Nothing else of this crate writes to either.
 
 use super::failure::{Failure, Result};
-use super::global::Format;
+use super::global::{Format, Global};
 use super::table::{Details, Table};
 use crate::shell::platform;
 use onward_api_client::client::Client;
@@ -76,6 +76,9 @@ pub(crate) struct Output {
     streams: Streams,
     format: Format,
     quiet: bool,
+    verbose: bool,
+    /// Whether the last line of standard error is a step that the next output replaces.
+    shows_step: bool,
 }
 
 /// The human-readable form of a result.
@@ -107,11 +110,13 @@ impl From<String> for View {
 }
 
 impl Output {
-    pub(crate) fn new(streams: Streams, format: Format, quiet: bool) -> Self {
+    pub(crate) fn new(streams: Streams, global: &Global) -> Self {
         Output {
             streams,
-            format,
-            quiet,
+            format: global.output,
+            quiet: global.quiet,
+            verbose: global.verbose,
+            shows_step: false,
         }
     }
 
@@ -136,7 +141,7 @@ impl Output {
     }
 
     /// Whether the user can answer questions.
-    pub(crate) fn interactive(&self) -> bool {
+    pub(crate) fn is_interactive(&self) -> bool {
         self.streams.interactive
     }
 
@@ -187,6 +192,22 @@ impl Output {
         self.bytes(text.as_bytes())
     }
 
+    /// As [`Output::show`], for a result whose list has another name. Programs also find it in `items`, as in all other lists.
+    pub(crate) fn show_list<T: Serialize, I: Serialize, V: Into<View>>(
+        &mut self,
+        value: &T,
+        items: &[I],
+        view: impl FnOnce(&T) -> V,
+    ) -> Result {
+        #[derive(Serialize)]
+        struct WithItems<'a, T, I> {
+            #[serde(flatten)]
+            value: &'a T,
+            items: &'a [I],
+        }
+        self.show(&WithItems { value, items }, |listed| view(listed.value))
+    }
+
     /// As [`Output::show`], for confidential results.
     pub(crate) fn show_secret<T: Serialize, V: Into<View>>(
         &mut self,
@@ -231,6 +252,7 @@ impl Output {
 
     /// Bytes to standard output, as they are.
     pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Result {
+        self.clear_step();
         self.streams.output.write_all(bytes)?;
         self.streams.output.flush()?;
         Ok(())
@@ -274,9 +296,28 @@ impl Output {
 
     /// A line for people about what was done; not in quiet mode.
     pub(crate) fn message(&mut self, line: &str) {
+        self.clear_step();
         if !self.quiet {
             // The command succeeds even if its messages cannot be written.
             let _ = writeln!(self.streams.error, "{line}");
+        }
+    }
+
+    /// A step on the way to a result. It is printed with `--verbose`; otherwise a terminal shows it until the next output.
+    pub(crate) fn step(&mut self, line: &str) {
+        if self.verbose {
+            self.message(line);
+        } else if self.animated() {
+            // A line that wraps cannot be cleared.
+            let width = terminal_size::terminal_size().map_or(80, |(width, _)| usize::from(width.0));
+            self.redraw(&String::from_iter(line.chars().take(width.saturating_sub(1))));
+            self.shows_step = true;
+        }
+    }
+
+    pub(crate) fn clear_step(&mut self) {
+        if std::mem::take(&mut self.shows_step) {
+            self.redraw("");
         }
     }
 
@@ -296,6 +337,7 @@ impl Output {
     }
 
     pub(crate) fn failure(&mut self, failure: &Failure) {
+        self.clear_step();
         if failure.code() != 0 && !matches!(failure, Failure::Alarmed | Failure::Exited(_)) {
             let label = if self.streams.animated {
                 "\x1b[31merror\x1b[0m"
@@ -354,8 +396,13 @@ impl Output {
         }
     }
 
-    pub(crate) fn is_interactive(&self) -> bool {
-        self.streams.interactive
+    /// Asks about a probable mistake. A script only gets a warning, because it may have always meant this.
+    pub(crate) fn confirm_or_warn(&mut self, doubt: &str, action: &str, yes: bool) -> Result {
+        if self.streams.interactive {
+            return self.confirm(&format!("{doubt}; {action}"), yes);
+        }
+        self.message(&format!("warning: {doubt}"));
+        Ok(())
     }
 
     /// Asks before something that cannot be taken back; `yes` answers in advance.
@@ -368,6 +415,7 @@ impl Output {
                 "cannot ask for confirmation without a terminal; pass --yes to confirm: {what}"
             )));
         }
+        self.clear_step();
         let _ = write!(self.streams.error, "{what}? [y/N] ");
         let _ = self.streams.error.flush();
         let mut answer = String::new();

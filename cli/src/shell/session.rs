@@ -1,12 +1,12 @@
 //! The context of a command: the cluster client and the streams.
 
 use super::failure::{Failure, Result};
-use super::global::{Consistency, Global};
+use super::global::{Consistency, Global, Typed};
 use super::login::Environment;
 use super::output::Output;
 use crate::shell::platform;
 use chrono::Utc;
-use onward_api_client::client::{self, Client, Error, Paging, Stream};
+use onward_api_client::client::{self, Client, Error, Paging, Stream, Trust};
 use onward_api_client::wire::{Invalid, Page, Problem, Stamped, Time};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -17,6 +17,8 @@ use std::time::Duration;
 pub(crate) struct Session<'a> {
     pub(crate) client: Client,
     pub(crate) output: &'a mut Output,
+    pub(crate) typed: Typed,
+    pub(crate) trust: Trust,
     /// The value of `--timeout`, if given.
     pub(crate) timeout: Option<Duration>,
     /// The moment at which the command began, for ages.
@@ -36,23 +38,36 @@ const PAGE_ITEMS: usize = 1000;
 
 impl<'a> Session<'a> {
     /// A session with the cluster that `global` and the environment name. Nothing is sent yet.
-    pub(crate) fn open(global: &Global, environment: &Environment, output: &'a mut Output) -> Result<Self> {
+    pub(crate) fn open(
+        global: &Global,
+        typed: Typed,
+        environment: &Environment,
+        output: &'a mut Output,
+    ) -> Result<Self> {
         let consistency = match global.consistency {
             Consistency::Linearizable => client::Consistency::Linearizable,
             Consistency::AtLeast(revision) => client::Consistency::AtLeast(revision),
             Consistency::Local => client::Consistency::Local,
         };
+        let trust = environment.trust(global)?;
         let client = output
-            .telling(global.patient(environment.client(global)?))
+            .telling(global.patient(environment.client(global, trust.clone())?))
             .with_consistency(consistency)
             .as_of(global.at)
             .with_actor(actor());
         Ok(Session {
             client,
             output,
+            typed,
+            trust,
             timeout: global.timeout,
             now: Time(Utc::now()),
         })
+    }
+
+    /// The revision that a write expects. A command that was typed as `create` or `add` expects a new object.
+    pub(crate) fn expected(&self, expect: Option<u64>) -> Option<u64> {
+        expect.or(self.typed.creates().then_some(0))
     }
 
     /// Names the server that answered, for data that differs between servers, if the user did not choose one.

@@ -44,6 +44,15 @@ pub(crate) fn read_text(path: &Path) -> super::Result<String> {
     decode(&bytes, None).map_err(|error| failed(&error))
 }
 
+/// `word` as one argument of a shell command.
+pub(crate) fn shell_word(word: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_./:=,@%+".contains(c);
+    if !word.is_empty() && word.chars().all(is_plain) {
+        return word.to_owned();
+    }
+    format!("'{}'", word.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -46,7 +46,7 @@ pub struct Silence {
     /// A topic such as `machines`, an object such as `app/shop`, a prefix such as `machine/S1*`, or `*` for all alarms
     target: String,
     /// How long the silence lasts, such as 30m, 2h or 7d (at most 90d)
-    #[arg(long = "for", value_name = "DURATION", value_parser = duration, default_value = "2h")]
+    #[arg(long = "for", value_name = "TIME", value_parser = duration, default_value = "2h")]
     duration: Duration,
     /// Why, for your colleagues
     #[arg(long, value_name = "TEXT")]

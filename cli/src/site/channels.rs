@@ -1,6 +1,6 @@
 //! `onward channel`: where notifications go.
 
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples};
+use crate::shell::{Cell, Failure, Kind, Result, Session, Table, Tone, age, check_name, commands, examples};
 use clap::{Args, ValueEnum};
 use onward_api_client::wire::Time;
 use onward_api_client::wire::alarms::{Channel, Severity, Spec, Transport};
@@ -12,7 +12,7 @@ commands! {
         #[command(visible_alias = "ls", after_help = examples!["channel list", "channel list -o json"])]
         List(()) => list,
         /// Create a channel, or change the given fields of one
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "channel set ops --type email --url smtp://mail.example --from onward@example.org --to ops@example.org",
             "channel set chat --type slack --secret slack-url --team shop",
             "channel set pager --type alertmanager --url http://10.0.0.9:9093 --severity critical",
@@ -190,6 +190,7 @@ impl Set {
 }
 
 async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    check_name(session, Kind::Channel, &arguments.name).await?;
     let (mut spec, modified) = match session.client.channel_get(&arguments.name).await {
         Ok(found) => (found.value.spec, found.value.modified),
         Err(error) if error.is_not_found() && arguments.transport.is_some() => (Spec::default(), 0),

@@ -1,7 +1,7 @@
 //! `onward log-drain`: where logs go.
 
 use crate::shell::text::read_text;
-use crate::shell::{Cell, Failure, Result, Session, Table, age, commands, examples};
+use crate::shell::{Cell, Failure, Kind, Result, Session, Table, age, check_name, commands, examples};
 use clap::Args;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::log_drains::{Drain, Spec};
@@ -14,7 +14,7 @@ commands! {
         #[command(visible_alias = "ls", after_help = examples!["log-drain list", "log-drain list -o json"])]
         List(()) => list,
         /// Create a drain, or change the given fields of one
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "log-drain set loki --url https://loki.example.org/otlp --secret loki-token",
             "log-drain set shop --url http://10.0.0.9:4318 --team shop",
             "log-drain set audit --url syslog+tls://logs.example.org --ca-file ca.pem --source audit",
@@ -139,6 +139,7 @@ impl Set {
 }
 
 async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    check_name(session, Kind::LogDrain, &arguments.name).await?;
     let (mut spec, modified) = match session.client.log_drain_get(&arguments.name).await {
         Ok(found) => (found.value.spec, found.value.modified),
         Err(error) if error.is_not_found() && arguments.url.is_some() => (Spec::default(), 0),

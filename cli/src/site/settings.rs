@@ -128,6 +128,18 @@ fn in_force(setting: &Setting) -> &Value {
     }
 }
 
+/// The zone that has the names of the site's servers and services.
+pub(crate) async fn dns_zone(session: &Session<'_>) -> Result<String> {
+    let all = session.client.settings().await?.value.settings;
+    let zone = all
+        .iter()
+        .find(|setting| setting.name == "dns.zone")
+        .and_then(|it| in_force(it).as_str());
+    let zone =
+        zone.ok_or_else(|| Failure::Refused("the site has no `dns.zone`; pass --name-server".to_owned()))?;
+    Ok(zone.to_owned())
+}
+
 /// A value for people, in words where it is empty.
 fn described(setting: &Setting, value: &Value) -> String {
     let text = if value.as_object().is_some_and(Map::is_empty) {
@@ -153,7 +165,7 @@ async fn list(session: &mut Session<'_>, Section { name }: Section) -> Result {
     let mut all = session.client.settings().await?;
     narrow(&mut all.value.settings, name.as_deref())?;
     all.value.settings.retain(|setting| setting.lives == Home::Site);
-    session.output.show(&all, |all| {
+    session.output.show_list(&all, &all.value.settings, |all| {
         let mut table = Table::new(&["SETTING", "VALUE", "FROM"], &["DEFAULT"]);
         for setting in &all.value.settings {
             let mut row = |value, from| {

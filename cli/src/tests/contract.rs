@@ -11,6 +11,7 @@ const RENAMED: &[(&str, &str, &str)] = &[
     ("app set", "--before", "--release-command"),
     ("app set", "--on", "--node-selector"),
     ("boot template set", "--makes", "--type"),
+    ("certificate", "--days", "--expires"),
     ("cluster invite", "--valid", "--expires"),
     ("deploy", "--first", "--canary"),
     ("dns zone", "roll", "rollover"),
@@ -18,6 +19,7 @@ const RENAMED: &[(&str, &str, &str)] = &[
     ("exec", "--no-terminal", "--no-tty"),
     ("https", "authority", "ca"),
     ("join", "--authority", "--ca-fingerprint"),
+    ("kubernetes add", "--volume-gib", "--volume-size"),
     ("login", "--authority", "--ca-fingerprint"),
     ("machine reboot start", "--at-once", "--parallel"),
     ("machine reboot start", "--by", "--group-by"),
@@ -28,8 +30,11 @@ const RENAMED: &[(&str, &str, &str)] = &[
     ("machine update", "--failures", "--max-failures"),
     ("machine update", "--ready", "--ready-timeout"),
     ("object storage", "programs", "clients"),
+    ("object storage", "show", "get"),
+    ("object storage set", "--quota-mib", "--quota"),
     ("run", "--no-terminal", "--no-tty"),
     ("serve", "--found", "--bootstrap"),
+    ("team delete", "--plan", "--dry-run"),
     ("top", "--every", "--interval"),
 ];
 

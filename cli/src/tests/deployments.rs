@@ -43,7 +43,7 @@ fn a_deploy_is_followed_step_by_step() {
         ),
     ]);
     let setting = Setting::of(&server);
-    let ran = setting.run(&["deploy", "hello", "--ref", "main"]);
+    let ran = setting.run(&["deploy", "hello", "--ref", "main", "--verbose"]);
     assert_eq!((ran.code, ran.output.as_str()), (0, ""), "{ran:?}");
     let lines: Vec<&str> = ran.error.lines().collect();
     assert_eq!(
@@ -52,17 +52,23 @@ fn a_deploy_is_followed_step_by_step() {
             "hello: rollout 4",
             "  queued      node 2",
             "  fetching    node 2",
-            "  building    build 3, commit 0123456789, node 2",
-            "  starting    release 5, instance 6, node 2",
-            "  switching   release 5, instance 6, node 2",
+            "  building    build 3, commit 0123456, node 2",
+            "  starting    release 5, node 2",
+            "  switching   release 5, node 2",
             "  done        node 2",
         ]
     );
     assert!(
-        lines[7].starts_with("hello: release 5 is live, commit 0123456789 ("),
+        lines[7].starts_with("hello: release 5 is live, commit 0123456 ("),
         "{ran:?}"
     );
     assert_eq!(server.seen()[0].json(), json!({"ref": "main"}));
+
+    let ran = setting.run(&["deploy", "hello"]);
+    assert!(
+        ran.error.starts_with("hello: release 5 is live") && ran.error.lines().count() == 1,
+        "{ran:?}"
+    );
 }
 
 #[test]

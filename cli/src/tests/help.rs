@@ -19,7 +19,10 @@ fn the_command_tree_is_sound() {
 #[test]
 fn what_scripts_were_written_against_still_works() {
     // The server commands exist only in the whole program, which has the same test.
-    contract::check(Program::command(), &["serve", "join", "dev", "restore", "verify"]);
+    contract::check(
+        Program::command(),
+        &["serve", "join", "certificate", "dev", "restore", "verify"],
+    );
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod access;
 mod cluster;
 mod contract;
+mod corrections;
 mod deployments;
 mod help;
 mod history;
@@ -17,7 +18,7 @@ mod wait;
 
 use self::server::{Answer, Request, Server};
 use crate::shell::{Environment, Shared, Streams};
-use crate::{Command, Global};
+use crate::{Command, Global, Typed};
 use clap::{CommandFactory, Parser};
 use serde_json::{Value, json};
 use std::io::{self, Cursor, Write};
@@ -31,6 +32,14 @@ struct Program {
     global: Global,
     #[command(subcommand)]
     command: Command,
+}
+
+/// Parses arguments. `repository` is the app of the current directory, for a user at a terminal.
+fn parse(arguments: &[&str], repository: Option<&str>) -> Result<(Program, Typed), clap::Error> {
+    let find = |_: &Global| repository.map(str::to_owned);
+    let program = crate::prepared(Program::command(), &crate::HEEDING);
+    let arguments = arguments.iter().map(Into::into).collect();
+    crate::command_line::try_parse(&program, arguments, repository.map(|_| &find as _))
 }
 
 /// The result of running a command.
@@ -80,9 +89,7 @@ impl Setting<'_> {
 
     /// Runs `onward ARGUMENTS`.
     fn run(&self, arguments: &[&str]) -> Ran {
-        let mut line = vec!["onward"];
-        line.extend(arguments);
-        let program = Program::try_parse_from(&line).expect("the arguments parse");
+        let (program, typed) = parse(arguments, None).expect("the arguments parse");
         let mut global = program.global;
         if !self.server.is_empty() {
             global.server = self.server.split(',').map(str::to_owned).collect();
@@ -105,6 +112,7 @@ impl Setting<'_> {
             .unwrap();
         let code = runtime.block_on(crate::execute(
             global,
+            typed,
             &self.environment,
             program.command,
             Program::command,

@@ -259,7 +259,7 @@ alarms! {
     }
 
     /// The last backup or restore of an app's data failed.
-    BackupFailed { app: Name, reason: String } ("backup", "apps", Warning, "app-data.md#failed-backups-and-quotas") {
+    BackupFailed { app: Name, reason: String } ("backup", "apps", Warning, "app-backups.md#failed-backups-and-quotas") {
         about(App, app, format!("app `{app}` has a data backup or restore problem: {reason}"))
             .command("; see ", format!("app backups {app}"))
             .fix("back_up", "Back up now")

@@ -67,13 +67,13 @@ alarms! {
     }
 
     /// The cluster is a restore drill.
-    Drill {} ("drill", "backups", Warning, "disaster-recovery.md#restore-drills-and-paused-work") {
+    Drill {} ("drill", "backups", Warning, "restore-drills.md#restore-drills-and-paused-work") {
         about_site("this cluster is a restore drill, and does not act on the site")
             .command("; to replace the original cluster with it, shut that down and run ", "recovery end-drill")
     }
 
     /// A restore has paused destructive work.
-    WorkPaused { count: usize } ("paused_work", "backups", Warning, "disaster-recovery.md#restore-drills-and-paused-work") {
+    WorkPaused { count: usize } ("paused_work", "backups", Warning, "restore-drills.md#restore-drills-and-paused-work") {
         about_site(format!("destructive work is paused after a restore (requests: {count})"))
             .command("; list it with ", "recovery status")
             .then(", and resume or cancel it")

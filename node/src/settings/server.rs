@@ -99,7 +99,7 @@ pub const OF_SERVERS: &[super::Setting] = settings! {
     "ingress.listen": Text, or "derived from `ingress.port`";
     /// Listen address and port for HTTPS requests to apps on this server. Overrides `ingress.port_tls`.
     "ingress.listen_tls": Text, or "derived from `ingress.port_tls`";
-    /// Program that creates [DNS-01 challenge records](../guides/https.md) in externally hosted zones. It runs on the
+    /// Program that creates [DNS-01 challenge records](ingress.md#dns-programs) in externally hosted zones. It runs on the
     /// leader as the server's user.
     "acme.dns_program": Text;
     /// IP address on which app replicas listen. Every server's ingress can reach replicas even on loopback, but clients

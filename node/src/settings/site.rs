@@ -176,7 +176,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     "apps.credential_teams": List = "[]", or "all teams";
     /// Free space below which a node [stops the apps that fill its disk](../guides/disk-space.md), in MiB. 0 never stops them.
     "apps.disk_reserve_mib": Number, or "depends on the size of the disk";
-    /// Maximum total size of each app's [data backups](../guides/app-data.md), in MiB.
+    /// Maximum total size of each app's [data backups](../guides/app-backups.md), in MiB.
     "apps.backup_quota_mib": Number, or "half of `files.quota_mib`";
     /// Base images for [detected languages](../guides/builds.md), by language. `{version}` is replaced with the
     /// version, and an empty name runs the language outside of containers. Example:
@@ -203,7 +203,7 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// rollback.
     "apps.post_deploy_hook": Text;
     /// Name of the [secret](../guides/secrets.md) that contains HTTPS credentials for
-    /// [private Git repositories](../guides/git-push.md).
+    /// [private Git repositories](../guides/github.md).
     "git.credentials_secret": Text;
     /// Names of the secrets that contain SSH private keys for Git repositories, by host. Example:
     /// `{"git.example" = "deploy-key"}`.

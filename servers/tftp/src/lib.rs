@@ -146,7 +146,7 @@ impl Server {
         let Some(found) = found else {
             return refuse(
                 NOT_FOUND,
-                format!("file {name} not found; upload it with `onward file put {name}`"),
+                format!("file {name} not found; upload it with `onward file put {name} FILE`"),
             )
             .await;
         };

@@ -202,7 +202,8 @@ pub enum Refusal {
     /// The request has no token, since none is required.
     #[error(
         "while access control is disabled, `{missing}` is allowed only through a server's local socket; \
-         run `onward --server unix:DATA_DIR/onward.sock ...` on a server"
+         enable access control with `onward secure` (for a development cluster, `onward dev --secure`), or run \
+         `onward --server unix:DATA_DIR/onward.sock ...` on a server, with the `data_dir` of its configuration file"
     )]
     OnlyLocally { missing: String },
     /// As `Forbidden`, for a member of a team.

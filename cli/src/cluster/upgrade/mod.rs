@@ -19,10 +19,10 @@ pub struct Arguments {
     #[arg(required = true)]
     release: Option<String>,
     /// How long the first server runs the release before the others follow. Defaults to the setting `upgrade.canary_s`
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
     canary: Option<Duration>,
     /// How long each node may take to download and start the release. Defaults to 10 minutes
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration)]
     node_timeout: Option<Duration>,
     /// Accept a release that is older than the running version
     #[arg(long)]

@@ -6,7 +6,7 @@ use crate::deployments::create;
 use crate::deployments::declare::{first_deploy_hint, is_too_old};
 use crate::deployments::follow::{Wait, follow};
 use crate::deployments::reason::with_quoted;
-use crate::shell::{Failure, Result, Session, duration, printable};
+use crate::shell::{Failure, MORE, Result, Session, duration, printable};
 use clap::Args;
 use onward_api_client::client::{Client, Consistency, Paging};
 use onward_api_client::wire::addons::{Addon, AddonOptions, AddonState};
@@ -60,7 +60,7 @@ pub(super) struct Waiting {
     #[arg(long)]
     pub(super) no_wait: bool,
     /// How long to wait for the result; after this time, the work continues in the background
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration, help_heading = MORE)]
     pub(super) wait: Duration,
 }
 
@@ -74,12 +74,18 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
     let Target { app, kind } = &target;
     let existing = target.find(&session.client).await?;
     if let Some(addon) = &existing {
+        if session.typed.verb == "create" {
+            return Err(Failure::Refused(format!(
+                "{target} already exists; change it with `onward addon set {app} {kind}`, or repair it with `onward addon add {app} {kind}`"
+            )));
+        }
         super::refuse_if_stuck(&target, &addon.value)?;
     }
     let is_new = existing.is_none();
     let options = options.applied_to(existing.map(|it| it.value.options).unwrap_or_default())?;
     let is_new_app = create::find(session, app).await?.is_none();
     if is_new_app {
+        session.confirm_if_similar(crate::shell::Kind::App, app).await?;
         create::create(session, app, None).await?;
     }
     let deploys = !no_deploy && !waiting.no_wait;
@@ -122,7 +128,12 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         check_applied(&target, &addon.value, options)?;
     }
     let ready = format!(
-        "{target} is ready; it sets {}",
+        "{target} {}; it sets {}",
+        if is_new {
+            "is ready"
+        } else {
+            "already existed, and is ready with its data"
+        },
         printable(&addon.value.variables.join(", "))
     );
     let client = session
@@ -312,9 +323,22 @@ pub(super) async fn settle(
         .with_consistency(Consistency::AtLeast(revision));
     let started = Instant::now();
     let mut printed = String::new();
+    let mut obstacle = None;
     loop {
         let step = match target.find(&client).await {
             Ok(Some(addon)) if addon.value.state != AddonState::Ready && addon.value.failure.is_none() => {
+                if let Some(reason) = addon
+                    .value
+                    .health_reason
+                    .as_ref()
+                    .filter(|_| addon.value.state == AddonState::Creating)
+                    && obstacle.as_ref() != Some(reason)
+                {
+                    session
+                        .output
+                        .message(&format!("{target}: waiting, because {}", printable(reason)));
+                    obstacle = Some(reason.clone());
+                }
                 step(&addon.value)
             }
             // The work continues without this command.
@@ -322,7 +346,7 @@ pub(super) async fn settle(
             settled => return settled,
         };
         if step != printed {
-            session.output.message(&format!("{target}: {}", printable(&step)));
+            session.output.step(&format!("{target}: {}", printable(&step)));
             printed = step;
         }
         if started.elapsed() > timeout {
@@ -338,9 +362,6 @@ pub(super) async fn settle(
 }
 
 fn step(addon: &Addon) -> String {
-    if let (AddonState::Creating, Some(reason)) = (addon.state, &addon.health_reason) {
-        return format!("waiting, because {reason}");
-    }
     let roles = addon.members.iter().map(|member| member.role.as_str());
     let roles = Vec::from_iter(roles.filter(|role| *role != "retired"));
     match (addon.state, &addon.database) {

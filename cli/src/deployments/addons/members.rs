@@ -81,7 +81,7 @@ pub(super) async fn list(session: &mut Session<'_>, target: Target) -> Result {
             format!("{target} is not replicated; see `onward addon set --help` for --replicas")
         });
     }
-    session.output.show(&listed, |_| {
+    session.output.show_list(&listed, &members, |_| {
         let mut table = Table::new(&["MEMBER", "NODE", "ROLE", "LAG", "SIZE"], &[]);
         for member in &members {
             let tone = match member.role.as_str() {

@@ -9,6 +9,7 @@ mod upgrade;
 
 pub(crate) use dumps::save_dump;
 pub(super) use members::{has_member, warn_of_members};
+pub(crate) use restore::restore_backup;
 
 use super::declare::has_code;
 use super::logs::{self, LogOptions};
@@ -47,7 +48,7 @@ commands! {
         /// If the new options do not work, the add-on keeps its previous ones.
         #[command(after_help = examples![
             "addon set shop postgres --extension postgis --setting max_connections=200",
-            "addon set shop redis --memory 1024 --setting maxmemory-policy=allkeys-lru",
+            "addon set shop redis --memory 1G --setting maxmemory-policy=allkeys-lru",
             "addon set shop postgres --unset max_connections",
         ])]
         Set(lifecycle::Set) => lifecycle::set,
@@ -333,7 +334,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
     };
     let now = session.now;
     let ago = |time| format!("{} ago", age(time, now));
-    session.output.show(&listed, |listed| {
+    session.output.show_list(&listed, &listed.value.addons, |listed| {
         let mut table = Table::new(
             &[
                 "APP",

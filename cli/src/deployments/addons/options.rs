@@ -1,33 +1,33 @@
 //! The flags for the options of an add-on.
 
-use crate::deployments::declare::mib;
+use crate::shell::MORE;
+use crate::shell::units::{days, mib};
 use crate::shell::{Failure, Result, pair};
 use clap::Args;
 use onward_api_client::wire::addons::AddonOptions;
 
 #[derive(Debug, Default, PartialEq, Args)]
-#[command(next_help_heading = "Add-on options")]
 pub(super) struct OptionFlags {
     /// The server's release series, such as 17; only for a new add-on
     #[arg(long, value_name = "VERSION")]
     server_version: Option<String>,
     /// The server's container image, such as pgvector/pgvector:pg17
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     image: Option<String>,
     /// The locale by which PostgreSQL sorts text, such as en_US.UTF-8; only for a new add-on
-    #[arg(long)]
+    #[arg(long, help_heading = MORE)]
     locale: Option<String>,
     /// Create a PostgreSQL extension, such as vector or postgis; repeatable
     #[arg(long = "extension", value_name = "NAME[:SCHEMA]", value_delimiter = ',')]
     extensions: Vec<String>,
-    /// The server's memory limit in MiB, by which its caches are sized
-    #[arg(long, value_name = "MIB", value_parser = mib)]
+    /// The server's memory limit, such as 2G, by which its caches are sized
+    #[arg(long, value_name = "SIZE", value_parser = mib::<u32>)]
     memory: Option<u32>,
     /// A server setting, such as max_connections=200 or maxmemory-policy=allkeys-lru; repeatable
     #[arg(long = "setting", value_name = "NAME=VALUE", value_parser = pair)]
     settings: Vec<(String, String)>,
-    /// How many days back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7]
-    #[arg(long, value_name = "DAYS")]
+    /// How far back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7d]
+    #[arg(long, value_name = "TIME", value_parser = days::<u32>, help_heading = MORE)]
     recovery_days: Option<u32>,
     /// 3 runs PostgreSQL on three nodes with automatic failover; 1 returns to a single server
     #[arg(long, value_name = "COUNT")]

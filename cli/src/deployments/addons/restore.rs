@@ -39,6 +39,26 @@ fn point(text: &str) -> std::result::Result<Point, String> {
     moment(text).map(|time| Point(Some(Time(time.to_utc()))))
 }
 
+/// Restores an add-on from one of its backups.
+pub(crate) async fn restore_backup(
+    session: &mut Session<'_>,
+    app: String,
+    kind: String,
+    options: backups::RestoreOptions,
+) -> Result {
+    let target = Target { app, kind };
+    restore(
+        session,
+        Restore {
+            target,
+            options,
+            to: None,
+            into: None,
+        },
+    )
+    .await
+}
+
 pub(super) async fn restore(
     session: &mut Session<'_>,
     Restore {
@@ -51,7 +71,7 @@ pub(super) async fn restore(
     let source = target.service_app(&session.client).await?;
     session
         .output
-        .message(&format!("{target} runs as app {}", printable(&source)));
+        .step(&format!("{target} runs as app {}", printable(&source)));
     if into.is_none() && !options.undo {
         super::warn_of_members(session, &source).await;
     }
@@ -87,7 +107,7 @@ pub(super) async fn restore(
         backups::wait(session, &service, listed.revision).await?;
     }
     let mut recover = Recover::default();
-    (recover.to, recover.from, recover.node) = (to, Some(source), options.node);
+    (recover.to, recover.from, recover.node) = (to, Some(source), options.node(session).await?);
     match session.client.app_data_recover(&service, &recover).await {
         Err(error) if has_code(&error, &["app_data_not_recoverable"]) => Err(Failure::Refused(format!(
             "cannot recover {target} to {}; specify a time {}",

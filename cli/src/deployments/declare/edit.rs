@@ -50,9 +50,9 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     if set.repository.is_some() && spec["source"].is_null() {
         spec["source"] = json!({"ref": "main"});
     }
-    // Giving a host to the previews that a push enabled declares them, and declared previews inherit by default.
-    if set.previews.is_some() && spec["previews"] == json!({"inherit": false}) {
-        put(&mut spec, "previews.inherit", Value::Null);
+    // Otherwise, any branch could modify production data.
+    if set.previews.is_some() && spec["previews"].is_null() {
+        put(&mut spec, "previews.inherit", json!(false));
     }
     for names in [&mut set.uses, &mut set.needs].into_iter().flatten() {
         names.retain(|name| !name.is_empty());
@@ -292,7 +292,7 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
 }
 
 /// Accepts a route as a browser shows it. The server reports an invalid host.
-fn route(text: &str) -> Route {
+pub(in crate::deployments) fn route(text: &str) -> Route {
     let text = text
         .strip_prefix("https://")
         .or(text.strip_prefix("http://"))

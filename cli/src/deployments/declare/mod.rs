@@ -1,16 +1,17 @@
 //! `onward app set` and `app scale`: changing what is named of a declaration, and rolling that out.
 
 mod arguments;
+mod create;
 mod edit;
 mod env_files;
 
-pub(super) use arguments::{Scale, Set};
-
-pub(super) use arguments::mib;
+pub(super) use arguments::{Rolling, Scale, Set, change};
+pub(super) use create::{create, only_usual_flags};
+pub(super) use edit::route;
 
 use super::follow::follow;
 use crate::documents;
-use crate::shell::{Failure, Result, Session, printable, unique};
+use crate::shell::{Failure, Kind, Result, Session, printable, unique};
 use edit::changed;
 use onward_api_client::client::Error;
 use onward_api_client::wire::Stamped;
@@ -53,7 +54,8 @@ pub(super) async fn scale(session: &mut Session<'_>, Scale { app, copies }: Scal
 }
 
 pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Result {
-    let (app, wait, no_deploy) = (arguments.app.clone(), arguments.wait.clone(), arguments.no_deploy);
+    let app = arguments.app.clone();
+    let Rolling { no_deploy, wait } = arguments.rolling.clone();
     let imported = env_files::read(session.output, &arguments)?;
     let whole = arguments
         .file
@@ -78,10 +80,12 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         .or(is_sourced.then(|| json!({})));
     let base = base.ok_or_else(|| {
         Failure::usage(format!(
-            "app `{app}` does not exist; to create it, specify its source with --repository, --archive or \
-             --image, or run `onward app init {app}` in its Git repository"
+            "app `{app}` does not exist; create it with `onward app create {app}`, or specify its source with --repository, --image or --archive"
         ))
     })?;
+    if present.is_none() && session.output.is_interactive() {
+        session.confirm_if_similar(Kind::App, &app).await?;
+    }
     let expect = arguments
         .expect
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));

@@ -5,10 +5,11 @@ mod services;
 use super::declare::is_too_old;
 use super::reason::{brief, quoted};
 use super::tables::short;
-use crate::shell::{Failure, Result, Session, duration, exact, printable};
+use crate::shell::{Failure, MORE, Result, Session, count, duration, exact, printable};
 use clap::Args;
 use onward_api_client::client::{Client, Consistency, Paging, WhichLogs};
 use onward_api_client::wire::Stamped;
+use onward_api_client::wire::app_figures::Addresses;
 use onward_api_client::wire::rollouts::{Failure as Failed, Kind, NewRelease, Passage, Queued, Rollout};
 use onward_formats::reason::with_block;
 use services::Services;
@@ -16,13 +17,13 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 /// Whether to follow a rollout.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct Wait {
     /// Return as soon as the rollout is queued
     #[arg(long)]
     no_wait: bool,
     /// How long to wait for the rollout; after this time, it continues in the background
-    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration)]
+    #[arg(long, value_name = "TIME", default_value = "15m", value_parser = duration, help_heading = MORE)]
     wait: Duration,
 }
 
@@ -80,7 +81,7 @@ async fn watch(session: &mut Session<'_>, app: &str, queued: &Stamped<Queued>, w
             .output
             .done(queued, |_| format!("{app}: rollout {number} is queued"));
     }
-    session.output.message(&format!("{app}: rollout {number}"));
+    session.output.step(&format!("{app}: rollout {number}"));
     // A replica that is behind does not know the rollout yet.
     let client = match session.client.consistency() {
         Consistency::Linearizable => session.client.clone(),
@@ -156,7 +157,7 @@ impl PrintedProgress {
                 line = line.replacen("building", "reusing ", 1);
             }
             clear(session);
-            session.output.message(&line);
+            session.output.step(&line);
         }
         self.passages = self.passages.max(rollout.trail.len());
     }
@@ -301,14 +302,18 @@ fn is_handover(rollout: &Rollout, place: usize) -> bool {
         && trail[place - 1].step != "switching"
 }
 
-/// `  building   build 3 of 1a2b3c4d5e, node 1`
+/// `  building    build 3, commit 1a2b3c4, node 1`
 fn step_line(rollout: &Rollout, place: usize) -> String {
     let passage = &rollout.trail[place];
     let copies = next_copies(&rollout.trail);
     let copy = copies.iter().filter(|begins| **begins <= place).count();
     if copies.contains(&place) {
         let node = rollout.trail[place - 1].node.unwrap_or_default();
-        return format!("  replica {copy} is live on node {node}");
+        return format!(
+            "  {:<11} {}, the last on node {node}",
+            "live",
+            count(copy as u64, "replica")
+        );
     }
     let attempts_before = match copy {
         0 => 0,
@@ -327,9 +332,6 @@ fn step_line(rollout: &Rollout, place: usize) -> String {
         }
         "starting" | "checking" | "switching" | "draining" => {
             about.extend(rollout.release.map(|release| format!("release {release}")));
-            // The rollout says which instance its last copy is.
-            let instance = rollout.instance.filter(|_| copy == copies.len());
-            about.extend(instance.map(|instance| format!("instance {instance}")));
         }
         _ => {}
     }
@@ -413,27 +415,47 @@ async fn ended(
             ));
         }
         if matches!(rollout.value.what, Kind::Deploy { .. }) {
-            tell_notes(session, app).await;
+            tell_notes(session, app, Some(&rollout.value)).await;
         }
     }
     result
 }
 
 /// Shows an app's notes and where it is reached, as far as that can be read now.
-async fn tell_notes(session: &mut Session<'_>, app: &str) {
+async fn tell_notes(session: &mut Session<'_>, app: &str, rollout: Option<&Rollout>) {
+    // The deploy that made the build has shown what was detected.
+    let is_repeated = match rollout {
+        Some(rollout) => was_built(&session.client, rollout).await,
+        None => true,
+    };
     let notes = session.client.app_get(app).await.map(|found| found.value.notes);
     for note in notes.unwrap_or_default() {
-        session.output.message(&format!("{app}: {}", printable(&note)));
+        let line = format!("{app}: {}", printable(&note));
+        if is_repeated && !note.starts_with("warning: ") {
+            session.output.step(&line);
+        } else {
+            session.output.message(&line);
+        }
     }
     let Ok(Stamped { value: found, .. }) = session.client.app_addresses(app).await else {
         return;
     };
-    match (&found.urls[..], found.private.first()) {
+    let private = found.private.first().cloned();
+    match (&urls(found)[..], private) {
         ([], None) => {}
         ([], Some(private)) => session
             .output
             .message(&format!("{app}: reachable from other apps at {private}")),
         (urls, _) => session.output.message(&format!("{app}: {}", urls.join(" "))),
+    }
+}
+
+/// The URLs to show for an app: those with HTTPS, as in the output of a push.
+pub(super) fn urls(addresses: Addresses) -> Vec<String> {
+    if addresses.https.is_empty() {
+        addresses.urls
+    } else {
+        addresses.https
     }
 }
 

@@ -63,14 +63,14 @@ impl Services {
                 ));
             }
             if own.step != "queued" && shown.as_ref().is_none_or(|it| it.step != own.step) {
-                session.output.message(&format!("  {app}: {}", own.step));
+                session.output.step(&format!("  {app}: {}", own.step));
             }
             *shown = Some(own);
         }
         self.next_poll = Instant::now() + INTERVAL;
         if group.step == "done" {
-            for app in self.shown.keys() {
-                tell_notes(session, app).await;
+            for (app, rollout) in &self.shown {
+                tell_notes(session, app, rollout.as_ref()).await;
             }
         }
     }

@@ -3,16 +3,14 @@
 mod template;
 
 use super::create;
-use crate::shell::{Failure, Result, Session, printable, temporary_for};
+use crate::shell::{Failure, Result, Session, dns_label, git, printable, temporary_for};
 use clap::Args;
-use onward_api_client::wire::latest::apps::Spec;
 use onward_runner_detect::{Detected, Directory, detect, detect_dependencies};
 use serde::Serialize;
 use std::io::{self, Write};
 use std::path::{Component, Path};
 
 const FILE: &str = "onward.yaml";
-const NAME_BYTES_MAX: usize = 63;
 
 /// Arguments of `app init`.
 #[derive(Debug, Args)]
@@ -56,7 +54,7 @@ pub(super) async fn run(session: &mut Session<'_>, arguments: Init) -> Result {
     }
     let tree = Directory::new(root);
     let mut detected = detect(&tree).map_err(|error| Failure::usage(printable(&error.to_string())))?;
-    let prefix = create::git(&["rev-parse", "--show-prefix"]);
+    let prefix = git(&["rev-parse", "--show-prefix"]);
     let directory = match (&prefix, directory) {
         (None, directory) => directory,
         (Some(prefix), None) => subdirectory(prefix)?,
@@ -128,26 +126,11 @@ async fn prepare_app(
     if spec.source.repository != format!("onward:{app}") {
         return Ok(String::new());
     }
-    let url = format!("{}/git/{app}", create::public_url(session).await?);
-    let mut commands = push_commands(&url, &spec);
-    if url.starts_with("https://") {
-        commands += "\nGit asks for a password: enter any username and an Onward token. If Git does not trust the server, run:\n  \
-                     onward https ca > .git/onward-ca.pem && git config http.sslCAInfo \"$PWD/.git/onward-ca.pem\"";
-    }
+    let (url, commands) = create::git_url(session, app, &spec).await?;
     result.git_url = Some(url);
     Ok(format!(
         "; to deploy the app, commit your files and run:\n{commands}"
     ))
-}
-
-fn push_commands(url: &str, spec: &Spec) -> String {
-    let push = format!("  git push onward {}", printable(&spec.source.reference));
-    let url = printable(url);
-    match create::git(&["remote", "get-url", "onward"]) {
-        Some(existing) if existing == url => push,
-        Some(_) => format!("  git remote set-url onward {url}\n{push}"),
-        None => format!("  git remote add onward {url}\n{push}"),
-    }
 }
 
 fn write(text: &str) -> io::Result<()> {
@@ -159,13 +142,7 @@ fn write(text: &str) -> io::Result<()> {
 
 fn app_name(given: Option<String>) -> Result<String> {
     if let Some(name) = given {
-        if name.is_empty() || dns_label(&name) != name {
-            return Err(Failure::usage(format!(
-                "invalid app name `{name}`: use 1 to {NAME_BYTES_MAX} lowercase letters, digits and hyphens, \
-                 with no hyphen at either end"
-            )));
-        }
-        return Ok(name);
+        return create::valid_name(name);
     }
     let current = std::env::current_dir().unwrap_or_default();
     let name = dns_label(&current.file_name().unwrap_or_default().to_string_lossy());
@@ -175,16 +152,6 @@ fn app_name(given: Option<String>) -> Result<String> {
         ));
     }
     Ok(name)
-}
-
-fn dns_label(text: &str) -> String {
-    let text = text
-        .to_ascii_lowercase()
-        .replace(|c: char| !c.is_ascii_alphanumeric(), "-");
-    let text = text.trim_start_matches('-');
-    text[..text.len().min(NAME_BYTES_MAX)]
-        .trim_end_matches('-')
-        .to_owned()
 }
 
 /// Normalizes `--directory`; `None` for the current directory.
@@ -248,14 +215,6 @@ fn summary(detected: &Detected) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn directory_names_become_dns_labels() {
-        for (name, label) in [("My_Shop.v2", "my-shop-v2"), (".café ", "caf"), ("店", "")] {
-            assert_eq!(dns_label(name), label);
-        }
-        assert_eq!(dns_label(&format!("{}-b", "a".repeat(62))), "a".repeat(62));
-    }
 
     #[test]
     fn the_directory_is_below_the_current_one() {

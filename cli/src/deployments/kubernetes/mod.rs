@@ -3,6 +3,7 @@
 mod kubeconfig;
 mod manifest;
 
+use crate::shell::units::gib;
 use crate::shell::{
     Cell, Failure, LabelChange, Result, Session, Table, changes_of, commands, examples, joined, label_change,
 };
@@ -72,8 +73,8 @@ pub struct Add {
     /// The storage class for the volumes of apps [default: the cluster's]
     #[arg(long, value_name = "NAME")]
     storage_class: Option<String>,
-    /// The size of each app's volume claim, in GiB [default: 10]
-    #[arg(long, value_name = "GIB")]
+    /// The size of each app's volume claim [default: 10G]
+    #[arg(long = "volume-size", alias = "volume-gib", value_name = "SIZE", value_parser = gib::<u32>)]
     volume_gib: Option<u32>,
 }
 

@@ -2,6 +2,7 @@
 
 mod printer;
 
+use crate::shell::MORE;
 use crate::shell::{Failure, Result, Session, moment};
 use chrono::{DateTime, Local};
 use clap::Args;
@@ -36,25 +37,25 @@ pub struct LogOptions {
     #[arg(long, value_name = "PATTERN")]
     grep: Option<Regex>,
     /// Show only the logs of this process
-    #[arg(long, value_name = "NAME", conflicts_with_all = ["build", "run", "requests"])]
+    #[arg(long, value_name = "NAME", conflicts_with_all = ["build", "run", "requests"], help_heading = MORE)]
     process: Option<String>,
     /// Print the ingress access log; requires `log_requests` to be enabled for the app
     #[arg(long, conflicts_with_all = ["build", "run", "instance", "previous"])]
     requests: bool,
     /// Prefix each line with its timestamp and replica (the default on a terminal or with multiple replicas)
-    #[arg(short, long)]
+    #[arg(short, long, help_heading = MORE)]
     timestamps: bool,
     /// Print lines unmodified, without prefixes
-    #[arg(long, conflicts_with = "timestamps")]
+    #[arg(long, conflicts_with = "timestamps", help_heading = MORE)]
     raw: bool,
     /// Print the logs of this build
     #[arg(long, value_name = "NUMBER", conflicts_with_all = ["instance", "previous"])]
     build: Option<u64>,
     /// Print the logs of this job run
-    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["build", "instance", "previous"])]
+    #[arg(long, value_name = "NUMBER", conflicts_with_all = ["build", "instance", "previous"], help_heading = MORE)]
     run: Option<u64>,
     /// Print the logs of this instance
-    #[arg(long, value_name = "NUMBER", conflicts_with = "previous")]
+    #[arg(long, value_name = "NUMBER", conflicts_with = "previous", help_heading = MORE)]
     instance: Option<u64>,
     /// Print the logs of the most recently exited instance, for example after a crash
     #[arg(short, long)]

@@ -7,6 +7,7 @@ mod pool;
 
 pub(crate) use pool::cost_range;
 
+use crate::shell::units::seconds;
 use crate::shell::{
     Cell, Failure, LabelChange, Result, Session, Table, Tone, changes_of, commands, exact, examples, joined,
     label_change,
@@ -32,7 +33,7 @@ commands! {
         #[command(after_help = examples!["node disks"])]
         Disks(()) => disks::list,
         /// Create a one-time token with which a machine joins as an agent
-        #[command(after_help = examples!["node invite --builder", "node invite --name edge-1 --ingress --label zone=dmz", "node invite --replaces worker-3"])]
+        #[command(aliases = ["add", "create"], after_help = examples!["node invite --builder", "node invite --name edge-1 --ingress --label zone=dmz", "node invite --replaces worker-3"])]
         Invite(agent::Invite) => agent::invite,
         /// Change whether an agent builds apps and serves the ingress
         #[command(after_help = examples!["node set worker-3 --builder true", "node set 1004 --ingress false"])]
@@ -60,9 +61,9 @@ commands! {
 pub struct Drain {
     /// The node ID, or the name of an agent
     node: String,
-    /// How long to wait for all apps to leave the node, in seconds; the command fails if any remain. With 0, it
+    /// How long to wait for all apps to leave the node; the command fails if any remain. With 0, it
     /// fails only if an app has persistent data on the node
-    #[arg(long, value_name = "SECONDS", default_value_t = 300)]
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u64>, default_value = "5m")]
     wait: u64,
     /// Also move app data to other nodes; each app is stopped while its data moves
     #[arg(long)]
@@ -103,6 +104,13 @@ pub(super) async fn resolve(session: &Session<'_>, node: &str) -> Result<u64> {
         ref ids => Err(Failure::Refused(format!(
             "several agents are named `{node}`; use one of the IDs {ids:?}"
         ))),
+    }
+}
+
+pub(super) async fn resolve_optional(session: &Session<'_>, node: Option<&str>) -> Result<Option<u64>> {
+    match node {
+        Some(node) => resolve(session, node).await.map(Some),
+        None => Ok(None),
     }
 }
 
@@ -155,7 +163,9 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
         }
     };
     let members = BTreeMap::from_iter(status.members.iter().map(|member| (member.id, kind(member))));
-    session.output.show(&nodes, |nodes| table(&nodes.value, &members))
+    session
+        .output
+        .show_list(&nodes, &nodes.value.nodes, |nodes| table(&nodes.value, &members))
 }
 
 /// What replicas have reserved of a node's capacity; `None` if they reserve nothing and the node has no GPUs.

@@ -2,7 +2,7 @@
 
 use crate::documents;
 use crate::machines::chosen;
-use crate::shell::{Cell, Failure, Result, Session, Table, commands, examples, printable};
+use crate::shell::{Cell, Failure, Kind, Result, Session, Table, check_name, commands, examples, printable};
 use clap::Args;
 use onward_api_client::client::Error;
 use onward_api_client::wire::manifest::{Declaration, Manifest};
@@ -19,7 +19,7 @@ commands! {
         #[command(after_help = examples!["boot template get worker-ipxe", "boot template get worker-ipxe -o yaml"])]
         Get(Get) => get,
         /// Create or update a boot template
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "boot template set worker-ipxe --type ipxe -l role=worker -f worker.ipxe",
             "boot template set default --type ignition --priority -10 -f - < default.ign",
         ])]
@@ -194,6 +194,7 @@ async fn render(session: &mut Session<'_>, Render { serial, kind }: Render) -> R
 }
 
 async fn set(session: &mut Session<'_>, arguments: Set) -> Result {
+    check_name(session, Kind::BootTemplate, &arguments.name).await?;
     let name = arguments.name;
     // An installer that lost its selector to a forgotten flag would erase the machines in service.
     let (mut selector, mut priority) = match session.client.boot_template_get(&name).await {

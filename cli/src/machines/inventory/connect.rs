@@ -234,7 +234,7 @@ fn connect(machine: &mut Machine, networks: &mut Networks, defaults: &Defaults) 
                 addresses.push(PLAN.to_owned());
             } else {
                 let serial = &machine.spec.serial;
-                ignored.push((machine.line, format!("no network contains {address} of machine `{serial}`; declare its subnet with `onward network set`")));
+                ignored.push((machine.line, format!("no network contains {address} of machine `{serial}`; declare its subnet with `onward network create NAME CIDR`")));
             }
         }
         links.push((link, addresses));

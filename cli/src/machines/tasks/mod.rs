@@ -100,7 +100,7 @@ async fn read(session: &Session<'_>, serial: &str) -> Result<Task> {
 
 async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let (found, now) = (session.client.machine_task_list().await?, session.now);
-    session.output.show(&found, |found| {
+    session.output.show_list(&found, &found.value.tasks, |found| {
         let mut table = Table::new(&["MACHINE", "TASK", "PHASE", "SINCE", "STATUS"], &["BY"]);
         for task in &found.value.tasks {
             let status = task.failure.as_ref().or(task.steps.last().map(|step| &step.text));

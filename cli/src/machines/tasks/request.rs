@@ -2,6 +2,7 @@
 
 use super::{Manner, describe, follow, machine_of};
 use crate::machines::chosen::Chosen;
+use crate::shell::MORE;
 use crate::shell::{Failure, Result, Session, count, duration, printable};
 use clap::Args;
 use onward_api_client::wire::provisioning::{OpenTasks, Task, TaskRequest};
@@ -13,13 +14,13 @@ pub struct Common {
     #[command(flatten)]
     machines: Chosen,
     /// The network boot method
-    #[arg(long, value_parser = ["pxe", "http"], default_value = "pxe")]
+    #[arg(long, value_parser = ["pxe", "http"], default_value = "pxe", help_heading = MORE)]
     boot: String,
     /// Fail unless the machine starts the task within this time [default: 24h]
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = MORE)]
     expires: Option<Duration>,
     /// A reason to record in the event log
-    #[arg(long, value_name = "TEXT", default_value = "")]
+    #[arg(long, value_name = "TEXT", default_value = "", help_heading = MORE)]
     reason: String,
     /// Show what would happen, and change nothing
     #[arg(long)]

@@ -20,7 +20,7 @@ commands! {
         #[command(after_help = examples!["kv get site/name", "kv get site/name -o json", "kv get site/ --prefix"])]
         Get(Get) => get,
         /// Set the value of a key
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "kv put site/name tokyo-1",
             "kv put site/motd - < motd.txt",
             "kv put lock mine --expect 0   only if the key does not exist",
@@ -170,7 +170,8 @@ async fn get(session: &mut Session<'_>, Get { key, prefix }: Get) -> Result {
     session.output.value(&value)
 }
 
-async fn put(session: &mut Session<'_>, arguments: Put) -> Result {
+async fn put(session: &mut Session<'_>, mut arguments: Put) -> Result {
+    arguments.expect = session.expected(arguments.expect);
     let value = match arguments.value.as_str() {
         "-" => session.output.read_input()?,
         value => value.as_bytes().to_vec(),

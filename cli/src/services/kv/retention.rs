@@ -30,16 +30,18 @@ pub struct Prefix {
 
 async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let retention = session.client.kv_retention().await?;
-    session.output.show(&retention, |retention| {
-        let mut table = Table::new(&["PREFIX", "OLDEST REVISION"], &[]);
-        for prefix in &retention.value.short {
-            table.push(vec![
-                Cell::from(prefix.clone()),
-                Cell::maybe(retention.value.oldest),
-            ]);
-        }
-        table
-    })
+    session
+        .output
+        .show_list(&retention, &retention.value.short, |retention| {
+            let mut table = Table::new(&["PREFIX", "OLDEST REVISION"], &[]);
+            for prefix in &retention.value.short {
+                table.push(vec![
+                    Cell::from(prefix.clone()),
+                    Cell::maybe(retention.value.oldest),
+                ]);
+            }
+            table
+        })
 }
 
 async fn shorten(session: &mut Session<'_>, Prefix { prefix }: Prefix) -> Result {

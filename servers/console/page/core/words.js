@@ -70,7 +70,7 @@ export function hourOf(start) {
 export const shortened = (text, length = 80) => (text.length > length ? `${text.slice(0, length).toWellFormed()}…` : text);
 
 /** A commit or a digest, as far as people read it. */
-export const commit = (id) => id?.replace(/^\w+:/, "").slice(0, 8);
+export const commit = (id) => id?.replace(/^\w+:/, "").slice(0, 7);
 
 /** The words of a list that a person typed, with commas or blanks. */
 export const listed = (text) => text.split(/[\s,]+/).filter(Boolean);

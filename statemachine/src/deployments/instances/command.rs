@@ -311,9 +311,7 @@ pub enum Progress {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// No such app.
-    #[error(
-        "app `{app}` not found; create it with `onward app set {app}`, or list apps with `onward app list`"
-    )]
+    #[error("app `{app}` not found; see `onward app list`, or create it with `onward app create {app}`")]
     AppNotFound { app: Name },
     /// The app is stopped.
     #[error("app `{app}` is stopped or being deleted; start it first")]
@@ -325,7 +323,7 @@ pub enum Refusal {
     #[error(transparent)]
     Reference(apps::Refusal),
     /// No such release.
-    #[error("app `{app}` has no release {release}")]
+    #[error("app `{app}` has no release {release}; see `onward app deploys {app}`")]
     ReleaseNotFound { app: Name, release: releases::Number },
     /// No earlier release served.
     #[error("app `{app}` has no earlier successful release to roll back to")]

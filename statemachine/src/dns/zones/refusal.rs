@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
-    #[error("zone `{zone}` not found")]
+    #[error(
+        "zone `{zone}` not found; see `onward dns zone list`, or create it with `onward dns zone create {zone}`"
+    )]
     NotFound { zone: Name },
     #[error("revision mismatch: zone `{zone}` is at revision {actual}, expected {expected}")]
     RevisionMismatch {

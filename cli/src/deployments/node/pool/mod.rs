@@ -22,7 +22,7 @@ commands! {
         /// Create a node pool, or change the given fields of one
         ///
         /// Changes to the template, the setup script, the labels and the roles apply only to new machines.
-        #[command(after_help = examples![
+        #[command(aliases = ["create", "add"], after_help = examples![
             "node pool set burst --provider ec2 --credentials-secret aws --max 5 --autoscale --hourly-price 0.096 -t region=eu-central-1 -t image=ami-0abc -t instance_type=m6i.large",
             "node pool set burst --max 10",
             "node pool set burst -t spot=true --setup install-docker.sh",

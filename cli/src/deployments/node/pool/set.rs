@@ -2,7 +2,10 @@
 
 use super::tables::cost_range;
 use super::wait::Wait;
-use crate::shell::{Failure, LabelChange, Result, Session, changes_of, duration, label_change, read_text};
+use crate::shell::MORE;
+use crate::shell::{
+    Failure, Kind, LabelChange, Result, Session, changes_of, check_name, duration, label_change, read_text,
+};
 use clap::Args;
 use onward_api_client::wire::pools::{Price, Spec};
 use std::collections::BTreeMap;
@@ -33,31 +36,31 @@ pub struct Set {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     autoscale: Option<bool>,
     /// The price of one machine for one hour, for cost estimates
-    #[arg(long, value_name = "PRICE")]
+    #[arg(long, value_name = "PRICE", help_heading = MORE)]
     hourly_price: Option<Price>,
     /// The currency of the price [default: USD]
-    #[arg(long, value_name = "CODE")]
+    #[arg(long, value_name = "CODE", help_heading = MORE)]
     currency: Option<String>,
     /// A label for new nodes; KEY- removes it. May be repeated
     #[arg(long = "label", value_name = "KEY=VALUE", value_parser = label_change)]
     labels: Vec<LabelChange>,
     /// Whether new agents build apps
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = MORE)]
     builder: Option<bool>,
     /// Whether new agents serve all routes and published ports
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = MORE)]
     ingress: Option<bool>,
     /// A shell script that runs as root on each new machine before the agent is installed; /dev/null for none
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", help_heading = MORE)]
     setup: Option<PathBuf>,
     /// The API URLs at which the machines reach the servers; '' for the URLs that the servers advertise
-    #[arg(long, value_name = "URL", value_delimiter = ',')]
+    #[arg(long, value_name = "URL", value_delimiter = ',', help_heading = MORE)]
     join_url: Option<Vec<String>>,
     /// How long a machine may take to join, or stay lost, before it is terminated [default: 15m]
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = MORE)]
     join_timeout: Option<Duration>,
     /// How long a machine must be idle before autoscaling removes it [default: 10m]
-    #[arg(long, value_name = "TIME", value_parser = duration)]
+    #[arg(long, value_name = "TIME", value_parser = duration, help_heading = MORE)]
     idle_timeout: Option<Duration>,
     #[command(flatten)]
     wait: Wait,
@@ -100,6 +103,7 @@ impl Set {
 }
 
 pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Result {
+    check_name(session, Kind::NodePool, &arguments.name).await?;
     let (name, wait) = (arguments.name.clone(), arguments.wait);
     let (before, modified) = match session.client.node_pool_get(&name).await {
         Ok(pool) => (pool.value.spec, pool.value.modified),

@@ -1,5 +1,6 @@
 //! Follows a node pool until its machines match its size.
 
+use crate::shell::units::seconds;
 use crate::shell::{Failure, Result, Session, count};
 use clap::Args;
 use onward_api_client::wire::pools::{Machine, Pool};
@@ -11,8 +12,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(500);
 #[derive(Debug, Clone, Copy, Args)]
 #[group(skip)]
 pub struct Wait {
-    /// How long to wait for the machines, in seconds; 0 returns immediately
-    #[arg(long, value_name = "SECONDS", default_value_t = 1200)]
+    /// How long to wait for the machines; 0 returns immediately
+    #[arg(long, value_name = "TIME", value_parser = seconds::<u32>, default_value = "20m")]
     wait: u32,
 }
 
