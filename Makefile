@@ -38,6 +38,11 @@ test-integration: ## Run the tests that need root or third-party servers; lists 
 test-times: ## Schedule the tests by the times that the last `make test test-integration` measured
 	@. scripts/env; scripts/schedule-tests --update "$$target"/results-{test,integration}.tsv
 
+.PHONY: simulate
+simulate: ## Simulate apps and their data under faults (SEED=N COUNT=M, or REPLAY=FILE; TRACE=1 prints every event)
+	@scripts/install-deps test
+	@scripts/simulate $(if $(REPLAY),--replay $(REPLAY),--seed $(or $(SEED),1) --count $(or $(COUNT),100)) $(if $(TRACE),--trace)
+
 .PHONY: site-test
 site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FILE; requires root)
 	@scripts/install-deps integration
@@ -82,7 +87,7 @@ ruff:
 
 .PHONY: clippy
 clippy: # The features add the simulator and the planted bugs.
-	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants --all-targets --locked -- -D warnings
+	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants,onward-app-simulator/mutants --all-targets --locked -- -D warnings
 
 .PHONY: clippy-default-features
 clippy-default-features: # For the few lines that those features turn off. It checks many dependencies again, so only CI runs it.

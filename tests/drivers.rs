@@ -234,6 +234,41 @@ async fn exec_matches_the_capability(node: &Node, id: &InstanceId) {
     assert_eq!(end, Some(CommandEvent::Ended(7)));
 }
 
+/// A job must not write while a backup copies the app's files.
+async fn pauses_commands(node: &Node, id: &InstanceId) {
+    let exec = || Exec {
+        target: ExecTarget::Beside(id.clone()),
+        words: ["/bin/sh", "-c", "read word"].map(str::to_owned).to_vec(),
+        terminal: None,
+        user: User::own(),
+    };
+    let command = node.registry.exec(exec()).await.expect("the command starts");
+    let [process] = node.driver.commands(&id.app)[..] else {
+        panic!("the driver must know its command")
+    };
+    let is_stopped = || {
+        onward_runner_host::usage::Machine::read()
+            .usage(process)
+            .is_stopped
+    };
+
+    let paused = node
+        .registry
+        .pause_commands(&[id.app.clone()].into())
+        .await
+        .expect("pauses");
+    until("the command is paused", async || is_stopped()).await;
+    let mut next = Box::pin(node.registry.exec(exec()));
+    assert!(
+        tokio::time::timeout(Duration::from_millis(200), &mut next)
+            .await
+            .is_err()
+    );
+    drop(paused);
+    until("the command continues", async || !is_stopped()).await;
+    drop((command, next.await.expect("the next command starts")));
+}
+
 async fn measures_and_pauses(node: &Node, handle: &Handle) {
     let registry = &node.registry;
     let handles = slice::from_ref(handle);
@@ -252,6 +287,7 @@ async fn measures_and_pauses(node: &Node, handle: &Handle) {
         "{listens:?}"
     );
 
+    pauses_commands(node, handle.id()).await;
     let paused = registry.pause(handles).await.expect("pauses");
     until("it is paused", async || stats().await.is_paused).await;
     until("it has a backlog", async || {

@@ -225,6 +225,27 @@ fn the_only_server_is_replaced_after_the_new_one_has_its_files() {
 }
 
 #[test]
+fn a_replacement_takes_app_data_along() {
+    use crate::running::{RUN, Source, ask, ask_through, declare, home};
+    let cluster = crate::support::Cluster::start_with_keys(1);
+    declare(&cluster, "web", &[RUN]);
+    Source::new().deploy(&cluster, "web");
+    ask(&cluster, "web/keep/monday");
+    home(&cluster, "web");
+
+    let new = crate::standby::observer(&cluster, 2);
+    let _process = cluster.spawn(&new, &["--join", &cluster.nodes[0].peer, "--replaces", "1"]);
+    eventually("the new server is the only one", || {
+        let status = cluster.cli(&["cluster", "status", "-o", "json", "--server", &new.http]);
+        let status: Value = serde_json::from_slice(&status.stdout).unwrap_or_default();
+        status["members"][0]["id"] == 2 && status["members"][1].is_null()
+    });
+    eventually("it has the app's data", || {
+        ask_through(&cluster, &new, "web/kept") == "monday"
+    });
+}
+
+#[test]
 fn one_of_several_servers_is_replaced_after_the_new_one_has_the_files() {
     let dir = tempfile::tempdir().expect("a directory");
     let [old, other, new] = [1, 2, 3].map(|number| Machine::new(dir.path(), number));

@@ -134,7 +134,7 @@ impl Sites {
 }
 
 /// A server with the cluster's keys, as `onward join` would have fetched them.
-fn observer(cluster: &Cluster, name: u64) -> Node {
+pub fn observer(cluster: &Cluster, name: u64) -> Node {
     let [zeo] = free_ports();
     let node = Node {
         zeo: zeo.to_string(),

@@ -61,3 +61,4 @@ pub use server::hosts::{Hosts, is_browser};
 pub use server::problem;
 pub use server::request::{ForeignCertificate, Peer};
 pub use sso::SsoConfig;
+pub use summary::app_alarms;

@@ -1,6 +1,7 @@
 //! Puts the routes of all areas together.
 
 use crate::server::access::{Allow, Gate, Kind, Verb};
+use crate::server::app::Rules;
 use crate::server::app::{App, Dependencies};
 use crate::server::metrics::Metrics;
 use crate::server::problem::{METHOD_NOT_ALLOWED, Problem, ROUTE_NOT_FOUND};
@@ -26,7 +27,7 @@ pub fn router(dependencies: Dependencies) -> Router {
         routes: routes.stats.clone(),
         ..Metrics::default()
     };
-    let app = App::new(dependencies, metrics, rules);
+    let app = App::new(dependencies, metrics, RULES);
     routes
         .into_router(&app)
         .fallback(no_route)
@@ -34,8 +35,12 @@ pub fn router(dependencies: Dependencies) -> Router {
         .with_state(app)
 }
 
-/// The rules of commands that depend on the settings of this node.
-fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
+const RULES: Rules = Rules {
+    local: local_rules,
+    remote: |app, commands| Box::pin(deployments::apps::last_copy::check(app, commands)),
+};
+
+fn local_rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
     settings::check::check(app, commands)?;
     deployments::apps::server_names::check(app, commands)?;
     deployments::kubernetes::check(app, commands)?;
@@ -46,12 +51,12 @@ fn rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
 
 /// A function that finds the site's current alarms, for the applier that records them.
 pub fn alarm_survey(dependencies: Dependencies) -> impl Fn() -> onward_node::BoxFuture<'static, Vec<Alarm>> {
-    crate::alarms::survey::surveyor(App::new(dependencies, Metrics::default(), rules))
+    crate::alarms::survey::surveyor(App::new(dependencies, Metrics::default(), RULES))
 }
 
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
 pub fn boot_files(dependencies: Dependencies) -> Router {
-    let app = App::new(dependencies, Metrics::default(), rules);
+    let app = App::new(dependencies, Metrics::default(), RULES);
     Router::new()
         .route("/boot/v1/files/{*name}", get(crate::files::get::for_machines))
         .with_state(app)
@@ -60,7 +65,7 @@ pub fn boot_files(dependencies: Dependencies) -> Router {
 /// Restricts earlier boot documents (`?at=`) to callers who may read boot templates. A password that was taken out of a
 /// template is still in them, and an earlier state costs the node disk and time.
 pub fn guard_past_documents(dependencies: Dependencies, documents: Router) -> Router {
-    let app = App::new(dependencies, Metrics::default(), rules);
+    let app = App::new(dependencies, Metrics::default(), RULES);
     let gate = Gate::new(app, "", Allow::All(Verb::Read, Kind::BootTemplate));
     let guard = async |State(gate): State<Gate>, mut request: Request, next: Next| {
         let query = request.uri().query().unwrap_or_default();

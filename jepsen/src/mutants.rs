@@ -39,6 +39,8 @@ pub enum Ground {
     },
     /// In the simulator.
     Simulator,
+    /// In the app simulator, `onward-simulate` beside this program.
+    Apps,
     /// In a switch to a standby site, `planned` or `forced`.
     Standby(&'static str),
 }
@@ -95,6 +97,13 @@ const fn simulate(mutant: Mutant, checks: &'static [&'static str]) -> Hunt {
         checks,
         // The seeds are the same each time, so this only ends a hunt that has failed.
         within: Duration::from_secs(1200),
+    }
+}
+
+const fn simulate_apps(mutant: Mutant, checks: &'static [&'static str]) -> Hunt {
+    Hunt {
+        ground: Ground::Apps,
+        ..simulate(mutant, checks)
     }
 }
 
@@ -164,10 +173,24 @@ pub const HUNTS: &[Hunt] = &[
     with_agents(Mutant::AgentStaysLost, &["agent-kill"], &["convergence"]),
     standby(Mutant::SwitchDoesNotWait, "planned", &["acknowledged"]),
     standby(Mutant::ForkLacksEntries, "forced", &["prefix"]),
+    simulate_apps(Mutant::ReplicasNotPaused, &["backups"]),
+    simulate_apps(Mutant::DirectoryUnverified, &["durability"]),
+    simulate_apps(Mutant::RevertDeletesData, &["durability"]),
+    simulate_apps(Mutant::FailoverWithoutAlarm, &["durability"]),
+    simulate_apps(Mutant::WalDeletedUnreported, &["recovery"]),
+    simulate_apps(Mutant::ReplayEndsEarly, &["recovery"]),
+    simulate_apps(Mutant::WalExpiresEarly, &["recovery"]),
+    simulate_apps(Mutant::DeletionUnconfirmed, &["durability"]),
+    simulate_apps(Mutant::DumpNotLoaded, &["effects"]),
+    simulate_apps(Mutant::ReplacedDataDeleted, &["durability"]),
+    simulate_apps(Mutant::StoppedAppStranded, &["effects"]),
+    simulate_apps(Mutant::BackupAwaitsLostNode, &["progress"]),
+    simulate_apps(Mutant::UndoTargetDeleted, &["rows"]),
 ];
 
 /// Seeds that the simulator is given at a time.
 const SEEDS: u64 = 5;
+const APP_SEEDS: u64 = 20;
 
 /// How a bug was found.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -204,6 +227,7 @@ impl Hunt {
         while caught.is_none() && began.elapsed() < self.within {
             (caught, seed) = match self.ground {
                 Ground::Simulator => (self.simulate(seed)?, seed + SEEDS),
+                Ground::Apps => (self.simulate_apps(seed)?, seed + APP_SEEDS),
                 Ground::Standby(_) => (self.switch(binary, &dir, seed)?, seed + 1),
                 Ground::Run { .. } => (self.run(binary, &dir, seed)?, seed + 1),
             };
@@ -219,6 +243,7 @@ impl Hunt {
     pub fn how(self) -> String {
         match self.ground {
             Ground::Simulator => "sim".to_owned(),
+            Ground::Apps => "onward-simulate".to_owned(),
             Ground::Standby(switch) => format!("standby {switch}"),
             Ground::Run {
                 workload,
@@ -289,6 +314,41 @@ impl Hunt {
             &String::from_utf8_lossy(&output.stdout),
             self.checks,
         ))
+    }
+
+    fn simulate_apps(self, seed: u64) -> anyhow::Result<Option<Catch>> {
+        let mut command = Command::new(std::env::current_exe()?.with_file_name(self.how()));
+        command.args([
+            "--plant",
+            self.mutant.name(),
+            "--no-shrink",
+            "--seed",
+            &seed.to_string(),
+        ]);
+        command.args([
+            "--count",
+            &APP_SEEDS.to_string(),
+            "--failures",
+            &APP_SEEDS.to_string(),
+        ]);
+        let output = command.output().context("cannot start the app simulator")?;
+        let report = String::from_utf8_lossy(&output.stdout);
+        ensure!(
+            report.contains(" seeds passed"),
+            "the app simulator broke off: {}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        Ok(report.lines().find_map(|line| {
+            let (seed, violation) = line.strip_prefix("# seed ")?.split_once(" fails. ")?;
+            let (check, said) = violation
+                .split_once(": ")
+                .filter(|(check, _)| self.checks.contains(check))?;
+            Some(Catch {
+                seed: seed.parse().ok()?,
+                check: check.to_owned(),
+                said: said.to_owned(),
+            })
+        }))
     }
 
     fn simulate(self, seed: u64) -> anyhow::Result<Option<Catch>> {

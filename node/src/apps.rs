@@ -53,6 +53,8 @@ pub trait Apps: Send + Sync + 'static {
 
     /// The sizes of an app's data directories on any node, by their IDs. Empty if the node does not respond.
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
+    /// Whether each of these directories is empty. Unlike their sizes, that is known quickly.
+    fn data_directories(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, bool>>;
     /// The disk space of any node; `None` if the node does not respond.
     fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>>;
 

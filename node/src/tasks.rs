@@ -17,6 +17,7 @@ const REPEAT_AFTER: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub struct Tasks {
     clock: fn() -> Instant,
+    pub(crate) created: Instant,
     all: Mutex<Vec<Weak<Shared>>>,
 }
 
@@ -66,6 +67,7 @@ impl Tasks {
     pub fn new(clock: fn() -> Instant) -> Arc<Self> {
         Arc::new(Tasks {
             clock,
+            created: clock(),
             all: Mutex::default(),
         })
     }

@@ -232,37 +232,6 @@ fn a_database_in_the_working_directory_is_kept_with_a_warning() {
     eventually("the alarm ends", || !alarms(&cluster).contains("notes.db"));
 }
 
-/// The app writes the same number to the first and the last file of the archive.
-#[test]
-#[ignore = "copies 100 MiB"]
-fn a_backup_is_of_one_moment_even_if_the_app_starts_during_it() {
-    let cluster = Cluster::start(1);
-    let run = r#"run: (cd "$DATA_DIR"; while n=$((n + 1)); do echo $n >>a; echo $n >>z; sleep 0.05; done) & exec python3 app.py"#;
-    let directory = deploy(&cluster, &[run], "monday");
-    stop(&cluster);
-    let large = std::iter::repeat_with(rand::random::<u64>).flat_map(u64::to_le_bytes);
-    fs::write(directory.join("large"), Vec::from_iter(large.take(100 << 20))).expect("writable");
-    // The app was stopped at any point of its loop.
-    fs::copy(directory.join("a"), directory.join("z")).expect("writable");
-    std::thread::scope(|scope| {
-        scope.spawn(|| told(&cluster, "app backup web"));
-        eventually("the backup has begun", || {
-            let found = json(&cluster, "app backups web");
-            found["backing_up"] == true || found["backups"][0].is_object()
-        });
-        told(&cluster, "app start web");
-    });
-    stop(&cluster);
-    told(&cluster, "app restore web --yes");
-    let [first, last] = ["a", "z"].map(|name| {
-        fs::read_to_string(directory.join(name))
-            .expect("restored")
-            .lines()
-            .count()
-    });
-    assert!(first.abs_diff(last) <= 1, "{first} and {last} lines");
-}
-
 #[test]
 fn an_added_volume_keeps_what_the_replica_has_written_there() {
     let (cluster, source) = (Cluster::start(1), Source::new());

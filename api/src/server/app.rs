@@ -239,8 +239,21 @@ pub(crate) struct App {
     authority: Option<String>,
 }
 
-/// Checks the commands of one proposal by rules of areas that the state machine does not know.
-pub(crate) type Rules = fn(&App, &[Command]) -> Result<(), Problem>;
+/// Checks the commands of one proposal by rules that the state machine cannot apply.
+#[derive(Clone, Copy)]
+pub(crate) struct Rules {
+    /// Those that depend on the settings of this node.
+    pub(crate) local: fn(&App, &[Command]) -> Result<(), Problem>,
+    /// Those that ask other nodes.
+    pub(crate) remote: for<'a> fn(&'a App, &'a [Command]) -> onward_node::BoxFuture<'a, Result<(), Problem>>,
+}
+
+fn parts(command: &Command) -> &[Command] {
+    match command {
+        Command::Batch(commands) => commands,
+        single => std::slice::from_ref(single),
+    }
+}
 
 type Refused = fn(Revision, &Refusal) -> Problem;
 
@@ -335,6 +348,7 @@ impl App {
     /// `refused` words a refusal.
     async fn propose_as(&self, call: Call, command: Command, refused: Refused) -> Result<Done, Problem> {
         self.check(&command)?;
+        (self.rules.remote)(self, parts(&command)).await?;
         let proposal = Proposal {
             command_id: call.command_id,
             actor: call.actor,
@@ -409,14 +423,11 @@ impl App {
 
     /// Whether the commands could be proposed, as far as their content alone tells.
     pub(crate) fn check(&self, command: &Command) -> Result<(), Problem> {
-        let each = match command {
-            Command::Batch(commands) => commands.as_slice(),
-            single => std::slice::from_ref(single),
-        };
+        let each = parts(command);
         each.iter().try_for_each(|command| {
             (self.dependencies.check)(command).map_err(|rule| CONTENT_INVALID.because(rule))
         })?;
-        (self.rules)(self, each)
+        (self.rules.local)(self, each)
     }
 
     /// Waits until this replica is as fresh as asked, then reads one consistent view of it, or of what it was, as far as the

@@ -55,6 +55,11 @@ pub(super) fn update(
     Ok(())
 }
 
+/// The alarms that follow from the rows of an app, which may no longer exist.
+pub fn app_alarms(view: &dyn View, app: &Name) -> Result<Vec<AppAlarm>, Fault> {
+    Ok(read(view, &Rules::read(view)?, app, apps::get(view, app)?.as_ref())?.alarms)
+}
+
 fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Result<AppEntry, Fault> {
     let mut entry = AppEntry::default();
     let (data, directories) = (data::get(view, app)?, data::directories(view, app)?);

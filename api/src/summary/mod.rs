@@ -17,6 +17,7 @@ use crate::server::problem::Problem;
 use crate::server::redaction::Redaction;
 use crate::server::request::{Fresh, Params};
 use crate::wire::summary::{Alarm, OfNode, Step, Summary, TOPICS};
+pub use apps::app_alarms;
 pub(crate) use census::{Count, count};
 use onward_node::alarms::{self, Description};
 use onward_statemachine::deployments::apps::Name;

@@ -9,6 +9,7 @@ mod addons;
 mod agents;
 mod archives;
 mod autoscaler;
+mod control_plane;
 mod desired;
 mod groups;
 #[cfg(test)]
@@ -29,19 +30,22 @@ mod testing;
 #[cfg(test)]
 mod tests;
 
+pub use addons::store::Store as DatabaseKeys;
+pub use addons::store::keys::{Conditions, Key};
+pub use addons::{AddonHost, HookInput};
+pub use control_plane::{Appliers, ControlPlane};
 pub use kubernetes::HostedRunners;
 pub use link::assignment::assigned_release;
 pub use onward_apphost::{AppHost, Config, FOLDER, close, config, stop_instances};
 pub use onward_runner::{GUARD, guard};
 pub use pools::check as check_pool;
 
-use addons::{Addons, Operations, store};
-use agents::AgentLiveness;
+use addons::{LocalHost, store};
 use archives::ArchiveCleanup;
 use autoscaler::{Autoscaler, LoadSource};
 use images::Publisher;
 use kubernetes::KubernetesClusters;
-use link::{ReplicaLink, batches};
+
 use onward_access::KeyRing;
 use onward_apphost::{Credentials, Dependencies};
 use onward_node::applier::drive;
@@ -58,8 +62,7 @@ use onward_statemachine::{NodeId, access};
 use pools::NodePools;
 use post_deploy::PostDeploy;
 use pushes::Pushes;
-use scheduler::{LostAfter, Scheduler};
-use snapshot::Snapshots;
+
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -126,19 +129,12 @@ impl Network {
 /// Deployments on this server.
 pub struct Deployments {
     pub host: AppHost,
-    context: NodeContext,
-    snapshots: Arc<Snapshots>,
-    batches: batches::Reports,
+    control_plane: ControlPlane,
     peers: Arc<dyn Members>,
-    agents: Option<Arc<dyn Agents>>,
-    lost_after: LostAfter,
     config: Live<Config>,
-    apps_config: Live<config::Apps>,
-    files: Arc<dyn Files>,
     keys: Option<KeyRing>,
     hosted: HostedRunners,
     publisher: Publisher,
-    databases: Arc<store::Store>,
 }
 
 impl Deployments {
@@ -152,18 +148,18 @@ impl Deployments {
     ) -> Result<Self, StartError> {
         let status = context.cluster.status();
         let reader = Arc::clone(&context.reader);
-        let snapshots = Arc::new(Snapshots::new(Arc::clone(&reader)));
-        let batches = batches::start(&context);
+        let control_plane = ControlPlane::new(
+            context.clone(),
+            config.apps.clone(),
+            config.lost_after(),
+            Arc::clone(&network.peers),
+            network.agents,
+            Arc::clone(&files),
+        );
         let dependencies = Dependencies {
             cluster: status.cluster_id,
             node: status.node,
-            link: Arc::new(ReplicaLink::new(
-                status.node,
-                &context,
-                Arc::clone(&snapshots),
-                Arc::clone(&batches),
-                Arc::clone(&files),
-            )),
+            link: control_plane.link(status.node),
             routes: Arc::new(ReplicaRoutes::new(
                 Arc::clone(&context.cluster),
                 Arc::clone(&reader),
@@ -183,25 +179,13 @@ impl Deployments {
             error,
         })?;
         let deployments = Deployments {
-            publisher: Publisher::new(
-                context.clone(),
-                Arc::clone(&files),
-                host.runner.exchange(),
-                scratch,
-            ),
-            databases: store::Store::new(context.clone(), Arc::clone(&network.peers)),
+            publisher: Publisher::new(context, files, host.runner.exchange(), scratch),
             host,
+            control_plane,
             keys: network.keys,
             hosted: network.hosted,
-            agents: network.agents,
-            lost_after: LostAfter::new(config.lost_after()),
             config: Live::new(config.clone()),
-            apps_config: Live::new(config.apps.clone()),
-            snapshots,
-            batches,
             peers: network.peers,
-            files,
-            context,
         };
         deployments.configure(config)?;
         Ok(deployments)
@@ -209,7 +193,7 @@ impl Deployments {
 
     /// Applies the site's settings, or none of them if there is an error.
     pub fn configure(&self, config: &Config) -> Result<(), StartError> {
-        let secrets = &self.context.secrets;
+        let secrets = &self.control_plane.context.secrets;
         let (git, ssh) = git_credentials(config.git.clone(), secrets.clone())?;
         let registries = match config.apps.registries_secret.clone() {
             None => None,
@@ -220,9 +204,9 @@ impl Deployments {
             }),
         };
         self.host.configure(config, Credentials { git, ssh, registries });
-        self.lost_after.set(config.lost_after());
+        self.control_plane.lost_after.set(config.lost_after());
         self.config.set(config.clone());
-        self.apps_config.set(config.apps.clone());
+        self.control_plane.config.set(config.apps.clone());
         Ok(())
     }
 
@@ -233,18 +217,12 @@ impl Deployments {
 
     /// The link for the runner of an agent. It does not check whether the agent may make a call.
     pub fn link(&self, node: NodeId) -> Arc<dyn Link> {
-        Arc::new(ReplicaLink::new(
-            node,
-            &self.context,
-            Arc::clone(&self.snapshots),
-            Arc::clone(&self.batches),
-            Arc::clone(&self.files),
-        ))
+        self.control_plane.link(node)
     }
 
     /// All agents. The map keeps its address until a node changes.
     pub fn agents(&self) -> Arc<BTreeMap<NodeId, Agent>> {
-        Arc::clone(&self.snapshots.current().0.desired.nodes.agents)
+        Arc::clone(&self.control_plane.snapshots.current().0.desired.nodes.agents)
     }
 
     /// The output of the instances and builds of this node.
@@ -255,14 +233,14 @@ impl Deployments {
     /// Runs commands in the apps of this node.
     pub fn commands(&self) -> Arc<dyn Commands> {
         Arc::new(LocalCommands {
-            node: self.context.cluster.status().node,
-            reader: Arc::clone(&self.context.reader),
+            node: self.control_plane.context.cluster.status().node,
+            reader: Arc::clone(&self.control_plane.context.reader),
             runner: Arc::clone(&self.host.runner),
         })
     }
 
     pub fn databases(&self) -> Arc<dyn onward_node::Databases> {
-        self.databases.clone()
+        self.control_plane.databases.clone()
     }
 
     pub fn images(&self) -> Arc<dyn onward_node::ImagePublisher> {
@@ -270,7 +248,7 @@ impl Deployments {
     }
 
     pub fn kubernetes(&self) -> Arc<dyn onward_node::KubernetesClusters> {
-        Arc::new(kubernetes::Logins(self.context.clone()))
+        Arc::new(kubernetes::Logins(self.control_plane.context.clone()))
     }
 
     /// Starts the ingress and the loops, which end at `stop`; instances go on running. The ingress is to be drained before.
@@ -280,47 +258,42 @@ impl Deployments {
         drain: Drain,
         stop: CancellationToken,
     ) -> [JoinHandle<()>; 2] {
-        let context = self.context.clone();
+        let context = self.control_plane.context.clone();
         let runner = Arc::clone(&self.host.runner);
         let host = kubernetes::Host {
             context: context.clone(),
-            snapshots: Arc::clone(&self.snapshots),
-            batches: Arc::clone(&self.batches),
-            files: Arc::clone(&self.files),
+            snapshots: Arc::clone(&self.control_plane.snapshots),
+            batches: Arc::clone(&self.control_plane.batches),
+            files: Arc::clone(&self.control_plane.files),
             keys: self.keys.clone(),
             publisher: self.publisher.clone(),
             runners: self.host.remote.clone(),
         };
         let clusters = KubernetesClusters::new(host, self.hosted.clone());
-        let liveness = AgentLiveness::new(
-            self.agents.clone(),
-            clusters.unreachable(),
-            self.lost_after.clone(),
-            self.apps_config.clone(),
-        );
+        let addon_host = LocalHost {
+            files: Arc::clone(&self.control_plane.files),
+            store: self.host.store.clone(),
+            scratch: config::folder(&self.config.get().data_dir),
+        };
+        let appliers =
+            self.control_plane
+                .appliers(self.commands(), Arc::new(addon_host), clusters.unreachable());
         let source = LoadSource {
             meter: self.host.ingress.reach().meter,
-            agents: self.agents.clone(),
+            agents: self.control_plane.agents.clone(),
         };
         let autoscaler = Autoscaler::new(
             source,
             Arc::clone(&self.peers),
-            Arc::clone(&self.snapshots),
-            self.lost_after.clone(),
-            liveness.unresponsive(),
-        );
-        let scheduler = Scheduler::new(
-            Arc::clone(&context.reader),
-            Arc::clone(&self.snapshots),
-            self.lost_after.clone(),
-            self.apps_config.clone(),
-            liveness.unresponsive(),
+            Arc::clone(&self.control_plane.snapshots),
+            self.control_plane.lost_after.clone(),
+            appliers.liveness.unresponsive(),
         );
         let pools = NodePools::new(pools::Dependencies {
-            snapshots: Arc::clone(&self.snapshots),
-            shortages: scheduler.shortages(),
-            unresponsive: liveness.unresponsive(),
-            config: self.apps_config.clone(),
+            snapshots: Arc::clone(&self.control_plane.snapshots),
+            shortages: appliers.scheduler.shortages(),
+            unresponsive: appliers.liveness.unresponsive(),
+            config: self.control_plane.config.clone(),
             keys: self.keys.clone(),
         });
         let pushes = Pushes::new(
@@ -328,25 +301,13 @@ impl Deployments {
             Arc::clone(&context.reader),
             Arc::clone(&context.proposer),
         );
-        let addons = Addons::new(
-            Operations {
-                config: self.apps_config.clone(),
-                runner: Arc::clone(&runner),
-                agents: self.agents.clone(),
-                files: Arc::clone(&self.files),
-                store: self.host.store.clone(),
-                scratch: config::folder(&self.config.get().data_dir),
-            },
-            Arc::clone(&context.reader),
-        );
-        let expiry = store::Expiry::new(Arc::clone(&self.databases));
         let sizes = store::Sizes {
-            store: Arc::clone(&self.databases),
+            store: Arc::clone(&self.control_plane.databases),
             apps: self.host.apps(),
             measured: None,
         };
-        let post_deploy = PostDeploy::new(self.apps_config.clone());
-        let orphans = addons::Orphans(self.apps_config.clone());
+        let post_deploy = PostDeploy::new(self.control_plane.config.clone());
+        let orphans = addons::Orphans(self.control_plane.config.clone());
         [
             tokio::spawn(self.host.serve(ingress, drain, &context.tasks, stop.clone())),
             tokio::spawn(async move {
@@ -356,17 +317,13 @@ impl Deployments {
                     biased;
                     () = stop.cancelled() => {}
                     () = runner.run(&context.tasks) => {}
-                    () = Box::pin(drive(scheduler, context.clone())) => {}
+                    () = appliers.run() => {}
                     () = Box::pin(drive(autoscaler, context.clone())) => {}
-                    () = Box::pin(drive(liveness, context.clone())) => {}
                     () = Box::pin(drive(clusters, context.clone())) => {}
                     () = Box::pin(drive(pools, context.clone())) => {}
                     () = Box::pin(drive(pushes, context.clone())) => {}
                     () = drive(ArchiveCleanup::new(), context.clone()) => {}
-                    () = Box::pin(drive(addons, context.clone())) => {}
-                    () = Box::pin(drive(expiry, context.clone())) => {}
                     () = Box::pin(drive(sizes, context.clone())) => {}
-                    () = Box::pin(drive(teams::TeamLifeCycle, context.clone())) => {}
                     () = Box::pin(drive(orphans, context.clone())) => {}
                     () = Box::pin(drive(post_deploy, context.clone())) => {}
                 }

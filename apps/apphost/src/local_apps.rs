@@ -69,6 +69,10 @@ impl Apps for LocalApps {
         Box::pin(self.data_usage.of(node, app))
     }
 
+    fn data_directories(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, bool>> {
+        Box::pin(self.data_usage.directories(node, app))
+    }
+
     fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>> {
         Box::pin(self.data_usage.disks(node))
     }

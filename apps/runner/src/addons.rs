@@ -21,7 +21,7 @@ pub enum AddonReadiness {
 }
 
 /// Returns the kinds of the app's add-ons once all of them are ready.
-pub(crate) async fn wait(link: &dyn Link, id: &StepId) -> Result<Vec<String>, Failure> {
+pub async fn wait(link: &dyn Link, id: &StepId) -> Result<Vec<String>, Failure> {
     let mut deadline = tokio::time::Instant::now() + TIMEOUT;
     loop {
         let assignment = link.assignment();

@@ -223,7 +223,7 @@ impl Assignment {
 }
 
 impl AssignedStep {
-    pub(crate) fn id(&self, app: &Name) -> StepId {
+    pub fn id(&self, app: &Name) -> StepId {
         StepId {
             app: app.clone(),
             rollout: self.number,

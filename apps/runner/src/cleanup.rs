@@ -1,5 +1,6 @@
 //! Rotates large logs, and removes the sources, builds and data that nothing needs.
 
+use crate::data::AppData;
 use crate::disk_space::DiskSpace;
 use crate::failure::show_error;
 use crate::jobs::{remove_old_runs, run_files};
@@ -31,6 +32,7 @@ pub(crate) struct Cleanup {
     pub(crate) git: Arc<Git>,
     pub(crate) disk_space: Arc<DiskSpace>,
     pub(crate) store: Store,
+    pub(crate) data: Arc<AppData>,
     pub(crate) settings: Live<Settings>,
     pub(crate) directory: PathBuf,
     pub(crate) team_uids: RangeInclusive<u32>,
@@ -56,7 +58,7 @@ impl Cleanup {
                 Ok(images) => task.set_alarms(self.disk_space.alarm(images).await),
                 Err(error) => show_error(&task, NAME, format!("cannot free disk space: {error}")),
             }
-            if let Err(error) = self.remove_preview_data().await {
+            if let Err(error) = self.data.remove_previews().await {
                 let error = format!("cannot remove the data of a deleted preview (will retry): {error}");
                 show_error(&task, NAME, error);
             }
@@ -122,37 +124,6 @@ impl Cleanup {
         self.disk_space.remove_builds(kept).await.map_err(|error| {
             CallError::Transient(format!("cannot remove unused images (will retry): {error}"))
         })?;
-        Ok(())
-    }
-
-    async fn remove_preview_data(&self) -> Result<(), CallError> {
-        for app in self.store.previews() {
-            // An environment that takes over a preview keeps its data, even before its first deploy.
-            if let Some(assigned) = self.link.assignment().apps.get(&app)
-                && assigned
-                    .declared
-                    .delivery
-                    .parent
-                    .as_ref()
-                    .is_none_or(|parent| parent.branch.is_none())
-            {
-                self.store
-                    .note_preview(&app, false)
-                    .map_err(CallError::transient)?;
-                continue;
-            }
-            // A stale assignment may not show that the preview exists again.
-            if self.link.assignment().catalog.contains_key(&app)
-                || self.link.confirmed_assignment().await?.catalog.contains_key(&app)
-            {
-                continue;
-            }
-            let store = self.store.clone();
-            let removed = tokio::task::spawn_blocking(move || store.remove_preview(&app)).await;
-            removed
-                .map_err(CallError::transient)?
-                .map_err(CallError::transient)?;
-        }
         Ok(())
     }
 }

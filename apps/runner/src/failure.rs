@@ -7,13 +7,13 @@ use onward_runner_host::user::UserError;
 use onward_statemachine::deployments::releases;
 
 /// Reported to the app's owner. A `CallError`, in contrast, means that nothing could be reported, and the work is retried.
-pub(crate) struct Failure {
-    pub(crate) reason: String,
-    pub(crate) permanent: bool,
+pub struct Failure {
+    pub reason: String,
+    pub permanent: bool,
 }
 
 impl Failure {
-    pub(crate) fn transient(reason: impl std::fmt::Display) -> Self {
+    pub fn transient(reason: impl std::fmt::Display) -> Self {
         Failure {
             reason: reason.to_string(),
             permanent: false,
@@ -24,7 +24,7 @@ impl Failure {
         Failure::permanent(format!("release {number} is no longer retained"))
     }
 
-    pub(crate) fn permanent(reason: impl std::fmt::Display) -> Self {
+    pub fn permanent(reason: impl std::fmt::Display) -> Self {
         Failure {
             reason: reason.to_string(),
             permanent: true,

@@ -3,7 +3,7 @@
 use onward_node::CallError;
 use std::collections::HashMap;
 use std::fmt::Display;
-use std::hash::Hash;
+use std::hash::{BuildHasherDefault, DefaultHasher, Hash};
 use std::time::Duration;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
@@ -12,11 +12,14 @@ const RETRY_DELAY: Duration = Duration::from_millis(500);
 /// The maximum number of operations in a summary.
 const LISTED_MAX: usize = 3;
 
+/// Makes the order of cancellations repeatable, which the app simulator requires.
+type FixedOrder = BuildHasherDefault<DefaultHasher>;
+
 /// Operations by key. Dropping this cancels them.
 pub struct InFlight<K> {
     tasks: JoinSet<Result<(), CallError>>,
     /// Each with its description.
-    running: HashMap<K, (AbortHandle, String)>,
+    running: HashMap<K, (AbortHandle, String), FixedOrder>,
     retry_at: HashMap<K, Instant>,
     errors: Vec<String>,
 }
@@ -25,7 +28,7 @@ impl<K> Default for InFlight<K> {
     fn default() -> Self {
         InFlight {
             tasks: JoinSet::new(),
-            running: HashMap::new(),
+            running: HashMap::default(),
             retry_at: HashMap::new(),
             errors: Vec::new(),
         }

@@ -46,13 +46,12 @@ fn takes_arguments(command: &str) -> bool {
 
 /// The command line of a run. The arguments of a task reach the shell as positional parameters, never as text.
 ///
-/// Without `has_data`, the shell replaces the driver's `DATA_DIR`, because only the shell knows the temporary directory of a
-/// container.
-fn words(job: &str, command: &str, task: Option<&AssignedTask>, has_data: bool) -> Vec<String> {
-    let data_dir = if has_data {
-        ""
-    } else {
-        "export DATA_DIR=\"${TMPDIR:-/tmp}\"; "
+/// The shell replaces the driver's `DATA_DIR`, because only the shell knows the temporary directory of a container.
+fn words(job: &str, command: &str, task: Option<&AssignedTask>, data: JobData) -> Vec<String> {
+    let data_dir = match data {
+        JobData::Shared => "",
+        JobData::Temporary => "export DATA_DIR=\"${TMPDIR:-/tmp}\"; ",
+        JobData::Unavailable => "export DATA_DIR=/dev/null/the-data-is-on-another-node; ",
     };
     let Some(AssignedTask {
         number,
@@ -72,10 +71,30 @@ fn words(job: &str, command: &str, task: Option<&AssignedTask>, has_data: bool) 
     words
 }
 
-/// Whether this node has neither the app's data nor its replicas. A file in its data directory would move the app here.
-fn is_away(assignment: &Assignment, app: &Name) -> bool {
-    !matches!(assignment.data(app), DataLocation::Here(_))
-        && assignment.apps.get(app).is_none_or(|it| it.instances.is_empty())
+/// What a job gets as `$DATA_DIR`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobData {
+    /// The app's data directory.
+    Shared,
+    /// The app has no data, and a file in its directory would move it to this node.
+    Temporary,
+    /// A path that cannot exist, so that a job which needs the app's data fails.
+    Unavailable,
+}
+
+impl JobData {
+    pub fn of(assignment: &Assignment, app: &Name, job: &jobs::Job) -> Self {
+        let has_replicas = assignment
+            .apps
+            .get(app)
+            .is_some_and(|it| !it.instances.is_empty());
+        match assignment.data(assignment.data_owner(app)) {
+            DataLocation::Here(_) => JobData::Shared,
+            DataLocation::Nowhere if job.queue.selector.is_none() || has_replicas => JobData::Shared,
+            DataLocation::Nowhere => JobData::Temporary,
+            DataLocation::OtherNode | DataLocation::Lost(_) => JobData::Unavailable,
+        }
+    }
 }
 
 pub(crate) struct Jobs {
@@ -116,8 +135,7 @@ impl Jobs {
                             let limit = job
                                 .timeout_s
                                 .map_or(Duration::MAX, |s| Duration::from_secs(s.into()));
-                            let has_data = job.queue.selector.is_none() || !is_away(&assignment, app);
-                            let words = words(&run.job, &job.run, task, has_data);
+                            let words = words(&run.job, &job.run, task, JobData::of(&assignment, app, job));
                             let ran =
                                 self.commands
                                     .run_in_release(app, run.release, assigned, words, &output);

@@ -70,7 +70,7 @@ pub(crate) struct Leases {
 
 /// The lease state of an instance of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Claim {
+pub enum Claim {
     /// It is to run.
     Runs,
     /// It is to end, by this node or by the guard.
@@ -186,7 +186,7 @@ impl Leases {
 }
 
 /// The lease states of a node's instances that must not run twice, and of those that have a lease.
-fn claims(assignment: &Assignment, leased: &[InstanceId]) -> BTreeMap<InstanceId, Claim> {
+pub fn claims(assignment: &Assignment, leased: &[InstanceId]) -> BTreeMap<InstanceId, Claim> {
     let single = assignment.apps.values().filter(|app| {
         app.declared.is_single() || app.declared.workers.values().any(|worker| worker.is_single())
     });

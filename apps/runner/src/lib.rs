@@ -68,3 +68,14 @@ pub use private_names::name_of as private_name;
 pub use report::{InstanceReport, Receipt, Report, StepId};
 pub use runner::{BuildSettings, Config, Dependencies, Runner, Settings, instances_directory};
 pub use team_policy::TeamPolicy;
+
+/// What a runner decides, without its I/O. The app simulator runs this on models of disks and processes.
+pub mod decisions {
+    pub use crate::addons::wait as wait_for_addons;
+    pub use crate::backups::{Archive, Backups, Copier, Copying, Restoration, StoredWal, Writers};
+    pub use crate::data::{AppData, Disk};
+    pub use crate::failure::Failure;
+    pub use crate::jobs::JobData;
+    pub use crate::lease::{Claim, claims};
+    pub use crate::reconcile::plan::{Action, Observed, Plan, plan};
+}

@@ -28,6 +28,8 @@ pub(crate) struct Programs {
     pub(crate) artifacts: Arc<Artifacts>,
     pub(crate) names: Arc<PrivateNames>,
     pub(crate) data: Arc<AppData>,
+    /// The directory with the records of this node's instances.
+    pub(crate) instances: PathBuf,
     pub(crate) settings: Live<Settings>,
     pub(crate) platform: Arc<dyn Platform>,
     /// Whether a setting specifies where instances listen, so that clients can reach them directly.
@@ -62,19 +64,11 @@ impl Programs {
         if let Some(assigned) = assignment.apps.get(app)
             && assignment.feature_level >= deployments::apps::GROUPS_FEATURE_LEVEL
         {
-            let data = self.data.store.of(spec.data_owner(app));
+            let data = self.data.disk.of(spec.data_owner(app));
             spec = spec.with_later_volumes(&assigned.declared, |name| data.join(name).is_dir());
         }
         let program = self.of_artifact(app, &spec, &inputs, made).await?;
-        let is_preview = release
-            .spec
-            .delivery
-            .parent
-            .as_ref()
-            .is_some_and(|parent| parent.branch.is_some());
-        if let Err(error) = self.data.store.note_preview(app, is_preview) {
-            tracing::warn!(%app, %error, "cannot record whether the app's data directory belongs to a preview");
-        }
+        self.data.note_release(app, &release.spec);
         Ok(program)
     }
 

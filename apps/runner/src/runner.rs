@@ -1,10 +1,10 @@
 //! Assembles the components of a runner.
 
 use crate::artifacts::Artifacts;
-use crate::backups::{Backups, Frozen};
+use crate::backups::{Backups, Frozen, LocalCopier};
 use crate::cleanup::Cleanup;
 use crate::commands::Commands;
-use crate::data::AppData;
+use crate::data::{AppData, LocalDisk};
 use crate::detection::Detector;
 use crate::disk_guard::{DiskGuard, Writers};
 use crate::disk_space::DiskSpace;
@@ -212,14 +212,11 @@ impl Runner {
             runtimes: Runtimes::new(directory.join(RUNTIMES)),
             settings: settings.clone(),
         });
-        let data = Arc::new(AppData {
-            link: link.clone(),
+        let disk = Arc::new(LocalDisk {
             store: store.clone(),
-            node,
             instances: instances_directory(&directory),
-            last_seen: Default::default(),
-            platform: platform.clone(),
         });
+        let data = Arc::new(AppData::on(platform.clone(), link.clone(), node, disk));
         let programs = Arc::new(Programs {
             mounts: crate::mounts::Mounts {
                 sources: sources.clone(),
@@ -233,6 +230,7 @@ impl Runner {
             data: data.clone(),
             settings: settings.clone(),
             platform: platform.clone(),
+            instances: instances_directory(&directory),
             exposes_instances: config.exposes_instances,
         });
         let commands = Arc::new(Commands {
@@ -240,18 +238,19 @@ impl Runner {
             programs: programs.clone(),
             environment: environment.clone(),
         });
-        let backups = Arc::new(Backups {
+        let copier = Arc::new(LocalCopier {
             link: link.clone(),
             data: data.clone(),
+            store: store.clone(),
             drivers: drivers.clone(),
             commands: commands.clone(),
             environment: environment.clone(),
             settings: settings.clone(),
             scratch: scratch.clone(),
             frozen: frozen.clone(),
-            spools: Default::default(),
             files,
         });
+        let backups = Arc::new(Backups::new(data.clone(), copier));
         let leases = Arc::new(Leases::new(
             link.clone(),
             drivers.clone(),
@@ -322,6 +321,7 @@ impl Runner {
             capacity: config.capacity,
             stopper: Stopper {
                 data: data.clone(),
+                store: store.clone(),
                 reports,
                 link: link.clone(),
                 drivers: drivers.clone(),
@@ -334,7 +334,7 @@ impl Runner {
             },
             steps,
             backups,
-            data,
+            data: data.clone(),
             orders,
         });
         Runner {
@@ -350,6 +350,7 @@ impl Runner {
             },
             cleanup: Cleanup {
                 team_uids,
+                data,
                 drivers: drivers.clone(),
                 directory: directory.clone(),
                 link,
@@ -375,7 +376,7 @@ impl Runner {
     /// Works for as long as it is polled. Instances keep running when the future is dropped.
     pub async fn run(&self, tasks: &Tasks) {
         self.artifacts.clean();
-        let store = self.reconciler.data.store.clone();
+        let store = self.cleanup.store.clone();
         let reconcile = async {
             let _ = tokio::task::spawn_blocking(move || store.remove_leftovers()).await;
             tokio::join!(self.reconciler.run(tasks), self.reconciler.data.run(tasks))

@@ -6,7 +6,7 @@ use crate::{AssignedApp, Batcher, InstanceReport, Link, LocalIngress, Report};
 use onward_node::CallError;
 use onward_runner_drivers::kubernetes::POD_DELETED;
 use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
-use onward_runner_host::data::AddedVolumes;
+use onward_runner_host::data::{AddedVolumes, Store};
 use onward_runner_host::diagnosis::amend;
 use onward_runner_host::logs::without_output;
 use onward_runner_host::processes::exit;
@@ -31,6 +31,7 @@ pub(crate) struct Stopper {
     pub(crate) drivers: Arc<Registry>,
     pub(crate) ingress: Arc<dyn LocalIngress>,
     pub(crate) data: Arc<AppData>,
+    pub(crate) store: Store,
 }
 
 impl Stopper {
@@ -167,7 +168,7 @@ impl Stopper {
             && assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL
         {
             for (name, path) in &added.paths {
-                let saved = self.data.store.unmerged_of(id, &added).join(name);
+                let saved = self.store.unmerged_of(id, &added).join(name);
                 if saved.exists() {
                     let text = format!(
                         "warning: the files that the previous replica had in {path} could not be merged into volume `{name}`; an administrator can copy them within a week from {} on the app's node",

@@ -5,7 +5,7 @@ use crate::read::ROWS_READ;
 use crate::{NodeContext, Role};
 use onward_statemachine::recovery;
 use std::cell::Cell;
-use std::sync::LazyLock;
+
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -15,10 +15,8 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// Regular passes begin at multiples of this, so that an idle server wakes once for all appliers instead of once for each.
 const TICK: Duration = Duration::from_millis(250);
 
-/// The last tick within `interval` from now.
-fn next_tick(interval: Duration) -> Instant {
-    static FIRST: LazyLock<Instant> = LazyLock::new(Instant::now);
-    let first = *FIRST;
+/// The last tick within `interval` from now. `first` is any earlier tick.
+fn next_tick(first: Instant, interval: Duration) -> Instant {
     let latest = Instant::now() + interval;
     let excess = (latest - first).as_nanos() % TICK.min(interval).as_nanos();
     latest - Duration::from_nanos(excess as u64)
@@ -38,16 +36,20 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
             }
             pass.led_for = leadership.observe(Instant::now(), term);
             let is_held = A::REACH == Reach::Outside && pass.read(recovery::is_drill);
+            let mut has_run = false;
             let next = match A::SCOPE {
                 _ if is_held => Next::new("held: this cluster is a restore drill"),
                 Scope::Leader if !pass.leads() => Next::new("idle: this task runs only on the leader"),
                 Scope::ActiveSite if pass.context.cluster.is_observer() => {
                     Next::new("idle: this node is an observer")
                 }
-                _ => applier.run_once(&pass).await.unwrap_or_else(|error| {
-                    pass.failed(error);
-                    Next::new("waiting to retry")
-                }),
+                _ => {
+                    has_run = true;
+                    applier.run_once(&pass).await.unwrap_or_else(|error| {
+                        pass.failed(error);
+                        Next::new("waiting to retry")
+                    })
+                }
             };
             let rows = ROWS_READ.with(Cell::take);
             tracing::trace!(
@@ -59,7 +61,7 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
             pass.set_state(&next.state);
             let due = match next.after {
                 Some(delay) if delay != A::INTERVAL => Instant::now() + delay,
-                _ => next_tick(A::INTERVAL),
+                _ => next_tick(pass.context.tasks.created.into(), A::INTERVAL),
             };
             leadership.due = Some(due);
             let changed = async {
@@ -69,10 +71,12 @@ pub fn drive<A: Applier>(mut applier: A, context: NodeContext) -> impl Future<Ou
                 Some(())
             };
             tokio::select! {
-                () = sleep_until(due) => {}
-                Some(()) = changed => {}
-                () = applier.woken() => {}
-            }
+                            biased;
+                            () = sleep_until(due) => {}
+                            Some(()) = changed => {}
+                            // Only a pass consumes what has woken an applier.
+            () = applier.woken(), if has_run => {}
+                        }
         }
     })
 }

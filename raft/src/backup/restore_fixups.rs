@@ -4,8 +4,9 @@
 use super::restore::{RestoreError, unwritable};
 use crate::state::database::{Batch, StateDisk};
 use crate::types::{LeaderId, LogId, Membership, PeerNode, StoredMembership, Vote};
-use onward_statemachine::deployments::instances::{self, Ending};
-use onward_statemachine::deployments::{agents, apps, data, pools, releases};
+
+use onward_statemachine::deployments::{agents, data, pools};
+use onward_statemachine::recovery::fixups;
 use onward_statemachine::services::catalog;
 use onward_statemachine::{
     Actor, Changes, Command, CommandId, Envelope, Fault, Millis, NodeId, Outcome, Reply, Revision, Txn,
@@ -96,7 +97,7 @@ impl<'a> Settling<'a> {
     pub(super) fn adapt(&mut self) -> Result<Adapted, RestoreError> {
         let services_renewed = self.renew_services()?;
         let instances_ended = self.end_instances()?;
-        self.lose_agents()?;
+        self.land_all(&self.disk.read(fixups::lose_agents)?)?;
         self.pause_pools()?;
         self.interrupt_data()?;
         self.advance_numbers()?;
@@ -181,45 +182,8 @@ impl<'a> Settling<'a> {
     }
 
     fn end_instances(&mut self) -> Result<usize, RestoreError> {
-        let mut commands = Vec::new();
-        let mut after = None;
-        loop {
-            let (some, next) = self.disk.read(|view| {
-                let page = instances::serving_page(view, after.as_ref(), PAGE_ROWS)?;
-                let mut some = Vec::new();
-                for (app, serving) in page.items {
-                    for (release, ordinal) in serving.live {
-                        if let Some(instance) = instances::instance(view, &app, release, ordinal)? {
-                            let app = app.clone();
-                            some.push(ended(
-                                app,
-                                release,
-                                ordinal,
-                                &instance,
-                                format!("{} ({})", self.reason, self.actor),
-                            ));
-                        }
-                    }
-                }
-                Ok((some, page.next))
-            })?;
-            commands.extend(some);
-            after = next;
-            if after.is_none() {
-                return self.land_all(&commands);
-            }
-        }
-    }
-
-    /// Agents must join the new cluster. Until then they would look like an outage, during which no app is replaced.
-    fn lose_agents(&mut self) -> Result<usize, RestoreError> {
-        let ready = self
-            .disk
-            .read(agents::list)?
-            .into_iter()
-            .filter(|(_, agent)| agent.is_ready());
-        let lose = |(node, _)| Command::Agents(agents::Command::SetLost { node, is_lost: true });
-        self.land_all(&Vec::from_iter(ready.map(lose)))
+        let reason = format!("{} ({})", self.reason, self.actor);
+        self.land_all(&self.disk.read(|view| fixups::end_instances(view, &reason))?)
     }
 
     /// A trial restore must not terminate the machines of the original site.
@@ -251,23 +215,7 @@ impl<'a> Settling<'a> {
     }
 
     pub(super) fn stop_apps(&mut self) -> Result<usize, RestoreError> {
-        let mut commands = Vec::new();
-        let mut after = None;
-        loop {
-            let page = self
-                .disk
-                .read(|view| apps::list(view, after.as_ref(), PAGE_ROWS))?;
-            let running = page
-                .items
-                .into_iter()
-                .filter(|(_, app)| app.running && !app.deleting);
-            commands
-                .extend(running.map(|(name, _)| Command::Apps(apps::Command::Stop { name, expect: None })));
-            after = page.next;
-            if after.is_none() {
-                return self.land_all(&commands);
-            }
-        }
+        self.land_all(&self.disk.read(fixups::stop_apps)?)
     }
 
     /// The first member is the only voter among these nodes.
@@ -279,26 +227,4 @@ impl<'a> Settling<'a> {
         let stored = StoredMembership::new(Some(log_id), membership);
         self.write(Changes::new(), log_id, Some(stored))
     }
-}
-
-/// No node of the new cluster runs what the old one ran.
-fn ended(
-    app: apps::Name,
-    release: releases::Number,
-    ordinal: instances::Ordinal,
-    instance: &instances::Instance,
-    reason: String,
-) -> Command {
-    Command::Instances(instances::Command::ReportEnded {
-        app,
-        release,
-        ordinal,
-        node: instance.node,
-        // A serving instance cannot be reported as lost before it is replaced, and `Exited` would count as a crash.
-        ending: match instance.state {
-            instances::State::Active => Ending::Stopped,
-            _ => Ending::Lost,
-        },
-        reason,
-    })
 }

@@ -355,8 +355,9 @@ async fn await_observing(core: &NodeCore) {
 /// Asks to become a voter until this node is one.
 async fn ask_for_vote(core: Arc<NodeCore>, joining: Joining) {
     let mut saying = Saying::default();
+    let mut handover_at = tokio::time::Instant::now();
     for turn in 0.. {
-        let replaces = match core.next_replaced(&joining).await {
+        let replaces = match core.next_replaced(&joining, &mut handover_at).await {
             Ok(replaces) => replaces,
             Err(awaited) => {
                 saying.once_in_a_while(

@@ -57,10 +57,36 @@ pub enum Mutant {
     SwitchDoesNotWait,
     /// A forced activation claims to continue from a revision that it has not applied.
     ForkLacksEntries,
+    /// A backup copies a directory while the app writes to it.
+    ReplicasNotPaused,
+    /// An app starts on whatever directory is in place.
+    DirectoryUnverified,
+    /// A revert deletes the new directory, even if it had data before.
+    RevertDeletesData,
+    /// A failover does not record which writes it has left behind.
+    FailoverWithoutAlarm,
+    /// A node deletes WAL files although their report has failed.
+    WalDeletedUnreported,
+    /// A recovery lacks the batch of WAL that has its target.
+    ReplayEndsEarly,
+    /// WAL expires although an older backup still needs it.
+    WalExpiresEarly,
+    /// An app is deleted with its backups, although its node does not confirm that it has the data.
+    DeletionUnconfirmed,
+    /// A restore from a dump does not run `backup.restore`.
+    DumpNotLoaded,
+    /// A node deletes a directory that it should set aside.
+    ReplacedDataDeleted,
+    /// The data of a stopped app does not keep its node in the cluster.
+    StoppedAppStranded,
+    /// A backup waits for its node forever.
+    BackupAwaitsLostNode,
+    /// A user can delete the directory to which a restore in progress may return.
+    UndoTargetDeleted,
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 23] = [
+    pub const ALL: [Mutant; 36] = [
         Mutant::AckBeforeSync,
         Mutant::StaleRead,
         Mutant::ApplyTwice,
@@ -84,6 +110,19 @@ impl Mutant {
         Mutant::AgentStaysLost,
         Mutant::SwitchDoesNotWait,
         Mutant::ForkLacksEntries,
+        Mutant::ReplicasNotPaused,
+        Mutant::DirectoryUnverified,
+        Mutant::RevertDeletesData,
+        Mutant::FailoverWithoutAlarm,
+        Mutant::WalDeletedUnreported,
+        Mutant::ReplayEndsEarly,
+        Mutant::WalExpiresEarly,
+        Mutant::DeletionUnconfirmed,
+        Mutant::DumpNotLoaded,
+        Mutant::ReplacedDataDeleted,
+        Mutant::StoppedAppStranded,
+        Mutant::BackupAwaitsLostNode,
+        Mutant::UndoTargetDeleted,
     ];
 
     /// Its name on command lines and in tables.
@@ -112,6 +151,19 @@ impl Mutant {
             Mutant::AgentStaysLost => "agent-stays-lost",
             Mutant::SwitchDoesNotWait => "switch-does-not-wait",
             Mutant::ForkLacksEntries => "fork-lacks-entries",
+            Mutant::ReplicasNotPaused => "replicas-not-paused",
+            Mutant::DirectoryUnverified => "directory-unverified",
+            Mutant::RevertDeletesData => "revert-deletes-data",
+            Mutant::FailoverWithoutAlarm => "failover-without-alarm",
+            Mutant::WalDeletedUnreported => "wal-deleted-unreported",
+            Mutant::ReplayEndsEarly => "replay-ends-early",
+            Mutant::WalExpiresEarly => "wal-expires-early",
+            Mutant::DeletionUnconfirmed => "deletion-unconfirmed",
+            Mutant::DumpNotLoaded => "dump-not-loaded",
+            Mutant::ReplacedDataDeleted => "replaced-data-deleted",
+            Mutant::StoppedAppStranded => "stopped-app-stranded",
+            Mutant::BackupAwaitsLostNode => "backup-awaits-lost-node",
+            Mutant::UndoTargetDeleted => "undo-target-deleted",
         }
     }
 

@@ -18,7 +18,7 @@ use std::collections::BTreeSet;
 
 /// The highest feature level that this build can apply. New behaviour of a `decide` rides on a higher level, so that
 /// all nodes of a cluster with mixed versions decide alike.
-pub const FEATURE_LEVEL_MAX: u32 = 12;
+pub const FEATURE_LEVEL_MAX: u32 = 13;
 
 /// The highest feature level at which this binary runs.
 ///

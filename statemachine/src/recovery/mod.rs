@@ -11,6 +11,7 @@ pub mod advances;
 mod command;
 mod drill;
 mod event;
+pub mod fixups;
 pub mod numbers;
 mod query;
 mod types;

@@ -5,6 +5,7 @@ mod container;
 mod convert;
 mod delivery;
 pub(crate) mod fit;
+pub(crate) mod last_copy;
 pub(crate) mod manifest;
 mod parts;
 pub(crate) mod repository_manifest;

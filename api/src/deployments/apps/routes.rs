@@ -10,14 +10,14 @@ use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, query};
-use crate::server::problem::Coded;
+
 use crate::server::request::{Conditional, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::latest::apps::{App as WireApp, PortError, Spec};
 use crate::wire::rollouts::Configured;
-use onward_node::ClusterStatus;
+
 use onward_statemachine::deployments::apps::{self, Effect, Name};
-use onward_statemachine::deployments::{agents, data, instances};
-use onward_statemachine::{Command as AnyCommand, Fault, Reply, View, system};
+use onward_statemachine::deployments::instances;
+use onward_statemachine::{Command as AnyCommand, Fault, Reply, View};
 use std::borrow::Cow;
 
 const APPS: Cursors = Cursors("apps");
@@ -236,44 +236,9 @@ async fn delete(
     let command = if deletion.last_copy == Some(true) {
         apps::Command::DeleteLastCopy { name, expect }
     } else {
-        let status = app.dependencies.cluster.status();
-        if app
-            .dependencies
-            .reader
-            .read(|view| has_backups_of_unreachable_data(view, &status, &name))
-        {
-            let refusal = apps::Refusal::LastCopy { app: name };
-            return Err(refusal.code().because(refusal.to_string()));
-        }
         apps::Command::Delete { name, expect }
     };
     app.propose(call, AnyCommand::Apps(command)).await?.answer()
-}
-
-/// The log records that data is unavailable only after a delay, and only for an app that should run.
-fn has_backups_of_unreachable_data(
-    view: &dyn View,
-    status: &ClusterStatus,
-    name: &Name,
-) -> Result<bool, Fault> {
-    let (Some(row), Some(data)) = (apps::get(view, name)?, data::get(view, name)?) else {
-        return Ok(false);
-    };
-    let is_reachable = match agents::get(view, data.node)? {
-        Some(agent) => agent.is_ready(),
-        // A server's report is dropped after a few seconds.
-        None => {
-            data.node == status.node
-                || status
-                    .servers()
-                    .any(|it| it.id == data.node && it.feature_level_max.is_some())
-        }
-    };
-    Ok(!is_reachable
-        && !row.deleting
-        && system::gate(view)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
-        && !data::backups(view, name)?.kept.is_empty()
-        && apps::deletion_keeps_data(view, name, &row)?)
 }
 
 async fn start(app: App, Path(name): Path<String>, Conditional { call, expect }: Conditional) -> Answer {

@@ -3,18 +3,17 @@
 //! The hook is expected to fail without changing anything. If it reports that it has left an external database incomplete, the
 //! backup from before is loaded instead.
 
+use super::host::HookInput;
 use super::operations::{HookExit, Operations, propose};
 use onward_node::applier::Pass;
 use onward_node::{CallError, CommandInput, Input};
-use onward_runner_host::snapshot;
+
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     self, DirectoryCommand, Load, LoadOutcome, LoadSource, LoadStep,
 };
-use std::fs::File;
-use std::io::{self, Seek};
-use std::path::Path;
+use std::io;
 use std::time::Duration;
 use tokio::io::AsyncReadExt;
 
@@ -31,9 +30,8 @@ const CHUNK_BYTES: usize = 16 << 10;
 const REPORTS_MAX: usize = 6;
 
 /// Sends a file as a command's input. After a read error the input stays open, so that a part never passes for the whole.
-pub(super) async fn send(file: Option<File>, input: &mut dyn CommandInput) -> io::Result<()> {
-    if let Some(file) = file {
-        let mut file = tokio::fs::File::from_std(file);
+pub(super) async fn send(file: Option<HookInput>, input: &mut dyn CommandInput) -> io::Result<()> {
+    if let Some(mut file) = file {
         let mut chunk = vec![0; CHUNK_BYTES];
         while let count @ 1.. = file.read(&mut chunk).await? {
             input.send(Input::Bytes(chunk[..count].to_vec())).await;
@@ -104,7 +102,7 @@ impl Operations {
         pass: &Pass,
         app: &Name,
         words: &[&str],
-        input: Option<File>,
+        input: Option<HookInput>,
     ) -> Option<HookExit> {
         let ran = tokio::time::timeout(TIMEOUT, self.run_hook(pass, app, words, input)).await;
         ran.ok()?.ok().filter(|exit| exit.status < 128)
@@ -120,24 +118,13 @@ impl Operations {
         exit.is_some_and(|exit| exit.status == 0)
     }
 
-    /// The dump in a backup, in an unnamed temporary file.
-    pub(super) async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> Result<File, String> {
+    pub(super) async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> Result<HookInput, String> {
         let failed = |error: &dyn std::fmt::Display| format!("cannot read backup {number}: {error}");
         let backups = pass.read(|view| data::backups(view, app));
         let backup = backups.get(number).ok_or_else(|| failed(&"it was deleted"))?;
-        let archive = self
-            .files
-            .path(backup.digest)
+        self.host
+            .dump(backup.digest)
             .await
-            .map_err(|error| failed(&error))?;
-        // The system's temporary directory is often in memory.
-        let directory = self.scratch.clone();
-        let extracted = tokio::task::spawn_blocking(move || {
-            let mut dump = tempfile::tempfile_in(directory)?;
-            snapshot::extract(&archive, Path::new("backup/dump"), &mut dump)?;
-            dump.rewind().map(|()| dump)
-        });
-        let extracted = extracted.await.map_err(|error| failed(&error))?;
-        extracted.map_err(|error| failed(&error))
+            .map_err(|error| failed(&error))
     }
 }

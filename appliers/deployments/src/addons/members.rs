@@ -12,7 +12,8 @@ use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
 use onward_statemachine::deployments::{agents, instances, nodes};
 use onward_statemachine::{Command, Fault, NodeId, Revision, View};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long a member that runs may take to receive the primary's WAL, and a new one to find a node.
@@ -161,7 +162,9 @@ impl Operation<'_> {
             .run_in_instance(service, &["./hook", "version"], None)
             .await?;
         let form = replication::Command::Form {
-            standbys: Vec::from_iter((1..MEMBERS).map(|_| new_service(&self.task.id, None).app)),
+            standbys: Vec::from_iter(
+                (1..MEMBERS).map(|_| new_service(&self.task.id, self.node.host.random_id(), None).app),
+            ),
             version: version.trim().to_owned(),
         };
         let credentials = Credentials {

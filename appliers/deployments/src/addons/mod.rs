@@ -4,6 +4,7 @@
 //! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
 mod hook;
+mod host;
 mod load;
 mod members;
 mod operations;
@@ -16,6 +17,8 @@ mod upgrade;
 mod variables;
 mod verify;
 
+pub(crate) use host::LocalHost;
+pub use host::{AddonHost, HookInput};
 pub(crate) use operations::Operations;
 pub(crate) use orphans::Orphans;
 pub(crate) use variables::{Sources, readiness};
@@ -97,6 +100,7 @@ impl Applier for Addons {
     async fn woken(&mut self) {
         let seen = self.seen.map(|(changed, _)| changed);
         tokio::select! {
+            biased;
             () = self.tasks.finished() => {}
             () = deployments_changed(&*self.reader, self.applied, seen) => {}
         }

@@ -1,14 +1,14 @@
 //! Carries out the planned tasks. Each ends with one atomic command, and is safe to repeat.
 
 use super::hook::AddonHook;
+use super::host::{AddonHost, HookInput};
 use super::plan::{Action, Task};
 use super::service::{option_variables, random_hex};
 use super::variables::Credentials;
 use crate::config::Apps;
 use onward_node::applier::Pass;
-use onward_node::{Agents, AppCommand, CallError, CommandEvent, Files, Live, Secrets, Within};
-use onward_runner::Runner;
-use onward_runner_host::data::Store;
+use onward_node::{Agents, AppCommand, CallError, CommandEvent, Commands, Files, Live, Secrets, Within};
+
 use onward_runner_host::hooks::OUTPUT_BYTES_MAX;
 use onward_runner_host::logs::with_tail;
 use onward_runner_host::processes::exit;
@@ -25,12 +25,10 @@ const BACKOFF_MS_MAX: u64 = 60_000;
 
 pub(crate) struct Operations {
     pub(crate) config: Live<Apps>,
-    pub(crate) runner: Arc<Runner>,
+    pub(crate) commands: Arc<dyn Commands>,
     pub(crate) agents: Option<Arc<dyn Agents>>,
     pub(crate) files: Arc<dyn Files>,
-    pub(crate) store: Store,
-    /// A directory for large temporary files.
-    pub(crate) scratch: std::path::PathBuf,
+    pub(crate) host: Arc<dyn AddonHost>,
 }
 
 /// How a hook has ended.
@@ -115,7 +113,7 @@ impl Operations {
         pass: &Pass,
         app: &apps::Name,
         words: &[&str],
-        input: Option<std::fs::File>,
+        input: Option<HookInput>,
     ) -> Result<HookExit, String> {
         let found = pass.read(|view| {
             let Some(active) = instances::serving(view, app)?.and_then(|mut serving| serving.active.pop())
@@ -138,7 +136,7 @@ impl Operations {
         };
         let started = match self.remote(pass, active.node) {
             Some(agents) => agents.exec(active.node, command).await,
-            None => self.runner.exec(command, None).await,
+            None => self.commands.start(command).await,
         };
         let mut running = started.map_err(|error| error.to_string())?;
         let receive = async {
@@ -165,6 +163,7 @@ impl Operations {
         };
         // A hook whose output is not read stops reading its input.
         tokio::select! {
+            biased;
             exit = receive => exit,
             Err(error) = super::load::send(input, &mut *running.input) => Err(error.to_string()),
         }
@@ -308,11 +307,7 @@ impl Operation<'_> {
         {
             return agents.delete_data(data.node, app).await;
         }
-        let store = self.node.store.clone();
-        let removed = tokio::task::spawn_blocking(move || store.remove(&app)).await;
-        removed
-            .map_err(CallError::transient)?
-            .map_err(CallError::transient)
+        self.node.host.delete_data(app).await
     }
 
     pub(super) fn hook(&self) -> Result<AddonHook, String> {

@@ -1,6 +1,7 @@
 //! The steps that make an add-on ready: choosing its server, deploying its service app, `ensure` and a probe.
 
 use super::hook::{AddonHook, default_image, parse_variables};
+use super::host::HookInput;
 use super::operations::{Operation, REDACTED, new_credentials};
 use super::service::{
     allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
@@ -17,7 +18,7 @@ use onward_statemachine::deployments::{apps, instances, nodes, releases};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Command, Fault, Revision, View, files, secrets};
 use sha2::{Digest as _, Sha256};
-use std::io::{Seek, Write};
+use std::io::{Cursor, Write};
 
 /// How many rollouts are searched for the last deploy. Restarts may have followed it.
 const RECENT_ROLLOUTS: usize = 10;
@@ -80,7 +81,7 @@ impl Operation<'_> {
             }
             Some(_) => {}
         }
-        let service = new_service(&self.task.id, server_secret);
+        let service = new_service(&self.task.id, self.node.host.random_id(), server_secret);
         let mut commands = self.store_secret(&service, &new_credentials())?;
         commands.push(self.report(Report::Assigned(service)));
         Ok(commands)
@@ -327,13 +328,11 @@ impl Operation<'_> {
 
     /// Connects with the app's variables. Only a new database is small enough for a trial backup too.
     async fn probe(&self, service: &Service, credentials: &Credentials) -> Result<(), String> {
-        let input = tempfile::tempfile_in(&self.node.scratch).and_then(|mut file| {
-            for (name, value) in &credentials.variables {
-                writeln!(file, "{name}={value}")?;
-            }
-            file.rewind().map(|()| file)
-        });
-        let input = input.map_err(|error| format!("cannot create a temporary file: {error}"))?;
+        let lines = credentials
+            .variables
+            .iter()
+            .map(|(name, value)| format!("{name}={value}\n"));
+        let input = Box::new(Cursor::new(String::from_iter(lines)));
         let extent = if self.row.has_been_ready() {
             "connection"
         } else {
@@ -350,7 +349,7 @@ impl Operation<'_> {
         &self,
         service: &Service,
         words: &[&str],
-        input: Option<std::fs::File>,
+        input: Option<HookInput>,
     ) -> Result<String, String> {
         let ran =
             tokio::time::timeout(TIMEOUT, self.node.run_hook(self.pass, &service.app, words, input)).await;

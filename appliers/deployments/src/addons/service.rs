@@ -30,8 +30,8 @@ pub(super) fn random_hex(digits: usize) -> String {
     text
 }
 
-pub(super) fn new_service(id: &Id, server_secret: Option<String>) -> Service {
-    let suffix = random_hex(SUFFIX_DIGITS);
+pub(super) fn new_service(id: &Id, random: Uuid, server_secret: Option<String>) -> Service {
+    let suffix = &random.simple().to_string()[..SUFFIX_DIGITS];
     let named = |stem: &str, bytes_max: usize| {
         let stem = &stem[..stem.len().min(bytes_max - suffix.len() - 1)];
         format!("{}-{suffix}", stem.trim_end_matches('-'))
@@ -213,6 +213,7 @@ mod tests {
                     app: Name(app.to_owned()),
                     kind: "postgres".to_owned(),
                 },
+                Uuid::new_v4(),
                 None,
             );
             assert!(check_label("app", &service.app.0).is_ok(), "{service:?}");

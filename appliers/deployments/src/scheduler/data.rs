@@ -10,6 +10,7 @@ use onward_statemachine::deployments::data::{
     Restoring, StartFailure, VerifyOutcome,
 };
 use onward_statemachine::deployments::instances;
+use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::{Command, Millis, NodeId, Revision};
 
 /// How long a failover or a first backup that has failed waits for its next try, in ms.
@@ -105,7 +106,8 @@ impl Step<'_, '_> {
             } else {
                 "backup failed: the app has no data".to_owned()
             };
-            return self.home().is_none().then(|| self.fail(asked, &reason));
+            let has_failed = self.home().is_none() && !mutant::on(Mutant::BackupAwaitsLostNode);
+            return has_failed.then(|| self.fail(asked, &reason));
         }
         match (&app.directories.operation, &app.backups.restoring) {
             (&Some(Operation::Trial { purpose, since, .. }), _) => self.trial(purpose, since),
@@ -248,10 +250,15 @@ impl Step<'_, '_> {
             (is_in_service && app.directories.absence.is_none()) || observed.abandoned.contains(&data.node);
         let waiting_since = data.waiting_since?;
         let is_due_at = |time: Millis| time.since(waiting_since) >= observed.lost_after_ms;
-        // A failure from before the failover was due is of another operation, and is no reason to back off.
-        let failure = app.backups.failure.as_ref().filter(|(at, _)| is_due_at(*at));
-        let is_due =
-            is_due_at(observed.now) && failure.is_none_or(|(at, _)| observed.now.since(*at) >= AGAIN_MS);
+        // Any other failure from before the failover was due is of another operation, and is no reason to back off.
+        let failed_at = app
+            .backups
+            .failure
+            .as_ref()
+            .map(|(at, _)| *at)
+            .filter(|at| is_due_at(*at));
+        let failed_at = failed_at.or(app.directories.unusable_at(&app.backups));
+        let is_due = is_due_at(observed.now) && failed_at.is_none_or(|at| observed.now.since(at) >= AGAIN_MS);
         if !(app.running
             && app.backup.failover
             && !app.is_external

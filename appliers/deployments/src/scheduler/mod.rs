@@ -228,6 +228,7 @@ impl Applier for Scheduler {
             return std::future::pending().await;
         };
         tokio::select! {
+            biased;
             () = self.proposals.finished() => {}
             () = deployments_changed(&*self.reader, last.applied, Some(last.snapshot.revision)) => {}
         }

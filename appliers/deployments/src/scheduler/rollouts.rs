@@ -58,7 +58,10 @@ pub(super) fn plan(
         Some(node) => {
             let is_stuck = builders::is_stuck(planner.placer.nodes, app, node)
                 && builders::choose(&planner.placer, app, node).is_some();
-            if !planner.observed.in_contact(node) || is_stuck {
+            // The app's data has appeared on another node since the rollout was assigned.
+            let is_misplaced = matches!(rollout.step, Step::Starting | Step::Checking | Step::Switching)
+                && app.home().is_some_and(|home| home != node);
+            if !planner.observed.in_contact(node) || is_stuck || is_misplaced {
                 progress.assign(planner, 1);
             }
         }

@@ -6,6 +6,8 @@ use crate::{
 };
 use futures::stream::BoxStream;
 use onward_node::{BoxFuture, Piece, RunningCommand, Start};
+use onward_runner_host::processes::Pid;
+use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -85,6 +87,11 @@ pub trait Driver: Send + Sync + 'static {
     /// Starts a command with an attached client.
     fn exec(&self, _exec: Exec) -> BoxFuture<'_, Result<RunningCommand, DriverError>> {
         Box::pin(async { Err(DriverError::NoProcess) })
+    }
+
+    /// The first process of each command of an app that runs on this machine.
+    fn commands(&self, _app: &Name) -> Vec<Pid> {
+        Vec::new()
     }
 
     /// The resource usage of those instances that can be measured.

@@ -9,6 +9,7 @@ use onward_node::{Piece, Start};
 use onward_runner_host::data::Store;
 use onward_runner_host::files::remove_tree;
 use onward_runner_host::logs::{LOG_BYTES_MAX, read_piece, rotate};
+use onward_runner_host::processes::Pid;
 use onward_runner_host::sockets::{Network, Sockets};
 use onward_runner_host::usage::{self, Machine, Usage};
 use onward_statemachine::deployments::apps::Name;
@@ -167,13 +168,14 @@ impl Drop for ResumeOnDrop {
     }
 }
 
-pub(crate) async fn pause(handles: Vec<Handle>) -> Result<Paused, DriverError> {
+/// Pauses these processes and their descendants.
+pub(crate) async fn pause(processes: Vec<Pid>) -> Result<Paused, DriverError> {
     let paused = tokio::task::spawn_blocking(move || {
         let mut stopped = ResumeOnDrop(Vec::new());
         // The second round catches processes that were forked during the first.
         for _ in 0..2 {
             let machine = Machine::read();
-            for usage in handles.iter().map(|handle| machine.usage(handle.pid())) {
+            for usage in processes.iter().map(|process| machine.usage(*process)) {
                 stopped.0.push(usage.clone());
                 usage.signal(Signal::SIGSTOP).map_err(io::Error::other)?;
             }

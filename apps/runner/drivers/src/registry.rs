@@ -14,12 +14,13 @@ use onward_runner_host::data::AddedVolumes;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::limits::AppLimits;
 use onward_runner_host::logs::{TAIL_BYTES, with_tail};
+use onward_statemachine::deployments::apps::Name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, ready};
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
-use tokio::sync::OnceCell;
+use tokio::sync::{OnceCell, RwLock};
 
 /// How often [`Registry::wait`] checks the status, in case it missed an exit event.
 const RECHECK: Duration = Duration::from_millis(500);
@@ -36,6 +37,8 @@ pub struct Registry {
     /// Indexes into `drivers`.
     owners: Mutex<BTreeMap<InstanceId, usize>>,
     recovered: OnceCell<()>,
+    /// For each app, shared while a command starts, and exclusive while its commands are paused.
+    gates: Mutex<BTreeMap<Name, Arc<RwLock<()>>>>,
 }
 
 impl Registry {
@@ -45,6 +48,7 @@ impl Registry {
             drivers,
             owners: Mutex::default(),
             recovered: OnceCell::new(),
+            gates: Mutex::default(),
         }
     }
 
@@ -248,7 +252,32 @@ impl Registry {
         if !driver.capabilities().exec {
             return Err(DriverError::NoProcess);
         }
+        let _starting = self.gate(exec.target.app()).read_owned().await;
         driver.exec(exec).await
+    }
+
+    fn gate(&self, app: &Name) -> Arc<RwLock<()>> {
+        let mut gates = self
+            .gates
+            .lock()
+            .unwrap_or_else(std::sync::PoisonError::into_inner);
+        gates.retain(|_, gate| Arc::strong_count(gate) > 1);
+        Arc::clone(gates.entry(app.clone()).or_default())
+    }
+
+    /// Pauses the commands of these apps, and holds back new ones, until the result is dropped.
+    pub async fn pause_commands(&self, apps: &BTreeSet<Name>) -> Result<Paused, DriverError> {
+        let (mut gates, mut processes) = (Vec::new(), Vec::new());
+        for app in apps {
+            gates.push(self.gate(app).write_owned().await);
+            processes.extend(self.drivers.iter().flat_map(|driver| driver.commands(app)));
+        }
+        let paused = if processes.is_empty() {
+            None
+        } else {
+            Some(crate::local::pause(processes).await?)
+        };
+        Ok(Paused::new((paused, gates)))
     }
 
     /// Has an entry for every handle, with zeros if the instance cannot be measured.

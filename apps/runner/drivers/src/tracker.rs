@@ -1,10 +1,13 @@
-//! Tracks the running instances of one driver, to publish their exits and timestamp their logs.
+//! Tracks the running instances of one driver, to publish their exits and timestamp their logs, and its commands.
 
 use crate::{InstanceId, Status, local};
 use futures::stream::{self, BoxStream, StreamExt};
 use onward_runner_host::logs::{MARK_INTERVAL, mark};
+use onward_runner_host::processes::{self, Pid};
+use onward_statemachine::deployments::apps::Name;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::broadcast::error::RecvError;
 use tokio::sync::{broadcast, watch};
 
@@ -15,6 +18,7 @@ const EXITS_MAX: usize = 256;
 pub(crate) struct Tracker {
     running: watch::Sender<BTreeSet<InstanceId>>,
     exits: broadcast::Sender<InstanceId>,
+    commands: Arc<Mutex<Vec<(Name, Pid)>>>,
 }
 
 impl Tracker {
@@ -22,7 +26,28 @@ impl Tracker {
         Tracker {
             running: watch::Sender::default(),
             exits: broadcast::Sender::new(EXITS_MAX),
+            commands: Arc::default(),
         }
+    }
+
+    fn running_commands(&self) -> MutexGuard<'_, Vec<(Name, Pid)>> {
+        let mut commands = self.commands.lock().unwrap_or_else(PoisonError::into_inner);
+        commands.retain(|(_, process)| processes::lives(*process));
+        commands
+    }
+
+    pub(crate) fn command_started(&self, app: Name, pid: Option<u32>) {
+        self.running_commands()
+            .extend(pid.and_then(processes::identify).map(|process| (app, process)));
+    }
+
+    pub(crate) fn commands(&self, app: &Name) -> Vec<Pid> {
+        let commands = self.running_commands();
+        commands
+            .iter()
+            .filter(|(owner, _)| owner == app)
+            .map(|(_, process)| *process)
+            .collect()
     }
 
     pub(crate) fn started(&self, id: &InstanceId) {

@@ -190,6 +190,15 @@ pub struct HealthCheck {
     pub start: Duration,
 }
 
+impl ExecTarget {
+    pub(crate) fn app(&self) -> &Name {
+        match self {
+            ExecTarget::Beside(id) => &id.app,
+            ExecTarget::Alone { app, .. } => app,
+        }
+    }
+}
+
 /// Resumes paused instances when dropped.
 #[must_use]
 pub struct Paused {

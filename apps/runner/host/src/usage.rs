@@ -95,9 +95,13 @@ impl Usage {
 
     /// Sends a signal to each of its processes that has not ended.
     pub fn signal(&self, signal: Signal) -> nix::Result<()> {
-        let sent = self
-            .pids
-            .iter()
+        let mut pids = Vec::from_iter(&self.pids);
+        // A shell that continued before its child would take that child for a suspended job.
+        if signal == Signal::SIGCONT {
+            pids.reverse();
+        }
+        let sent = pids
+            .into_iter()
             .map(|pid| kill(nix::unistd::Pid::from_raw(pid.cast_signed()), signal));
         let failures = sent
             .filter_map(Result::err)

@@ -1,13 +1,13 @@
 //! Moves the write-ahead log of this node's databases into the cluster's files.
 
-use super::store::report;
-use super::{Backups, blocking};
+use super::{Backups, report};
 use crate::{Assignment, DataLocation, Report};
 use onward_node::Tasks;
 use onward_node::alarms::HostAlarm;
-use onward_runner_host::wal::{self, Batch};
+use onward_statemachine::mutant::{self, Mutant};
+
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::WalBatch;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +43,7 @@ impl Backups {
     }
 
     /// Works for as long as it is polled. Databases take turns, so a busy one does not hold up the others.
-    pub(crate) async fn run_archiver(&self, tasks: &Tasks) {
+    pub async fn run_archiver(&self, tasks: &Tasks) {
         let task = tasks.add("log archive", Vec::new());
         task.set("archiving the write-ahead logs of databases");
         let mut failures = BTreeMap::<Name, (Instant, String)>::new();
@@ -66,11 +66,7 @@ impl Backups {
                         Err(error) => drop(failures.insert(app.clone(), (Instant::now(), error))),
                     }
                 }
-                let directory = self.data.store.of(app);
-                if blocking(move || Ok(wal::backlog(&directory)))
-                    .await
-                    .is_ok_and(|backlog| backlog > STALLED)
-                {
+                if self.copier.wal_backlog(app).await > STALLED {
                     let error = failures.get(app).map(|(_, error)| error.clone());
                     alarms.push(HostAlarm::ArchiveStalled {
                         app: app.clone(),
@@ -95,33 +91,19 @@ impl Backups {
 
     /// Returns whether there was anything to archive.
     async fn archive_batch(&self, app: &Name) -> Result<bool, String> {
-        let (store, name, file) = (self.data.store.clone(), app.clone(), self.scratch.file());
-        let packed = blocking(move || {
-            if Batch::next(&store.of(&name))?.is_none() {
-                return Ok(None);
-            }
-            // The identity comes first: if a restore switches directories meanwhile, the report is refused.
-            let identity = crate::data::in_place(&store.directories(&name)?).and_then(|it| it.identity());
-            match identity.zip(Batch::next(&store.of(&name))?) {
-                Some((identity, batch)) => Ok(Some((identity, batch.pack(&file.0)?, batch, file))),
-                None => Ok(None),
-            }
-        });
-        let Some((directory, until, spooled, file)) = packed.await? else {
+        let Some(wal) = self.copier.store_wal(app).await? else {
             return Ok(false);
         };
-        let (digest, size) = self.files.add(&file.0).await.map_err(|error| error.to_string())?;
-        let batch = WalBatch { digest, until };
-        report(
-            &*self.link,
-            Report::WalArchived {
-                app: app.clone(),
-                directory,
-                batch,
-                size,
-            },
-        )
-        .await?;
-        blocking(move || spooled.delete()).await.map(|()| true)
+        let archived = Report::WalArchived {
+            app: app.clone(),
+            directory: wal.directory,
+            batch: wal.batch,
+            size: wal.size,
+        };
+        let reported = report(&*self.link, archived).await;
+        if !mutant::on(Mutant::WalDeletedUnreported) {
+            reported?;
+        }
+        wal.delete.await.map(|()| true)
     }
 }

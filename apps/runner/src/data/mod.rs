@@ -1,37 +1,61 @@
 //! The data directories on this machine: reports them, and checks an app's directory before anything runs on it.
 
+mod disk;
+mod previews;
 mod sync;
 mod usage;
 
+pub use disk::Disk;
+pub(crate) use disk::LocalDisk;
 pub(crate) use sync::in_place;
 pub use usage::DataUsage;
 
-use crate::platform::Platform;
+use crate::failure::Failure;
+use crate::platform::{Machine, Platform};
 use crate::{Assignment, DataLocation, Link, Report};
 use onward_node::CallError;
-use onward_runner_host::data::{DataReport, Store};
+use onward_runner_host::data::DataReport;
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{self, Problem};
+use onward_statemachine::deployments::data::{self, Data, Problem};
+use onward_statemachine::mutant::{self, Mutant};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::{Arc, Mutex};
 use sync::{LastSeen, Synced, is_superseded};
 use uuid::Uuid;
 
-pub(crate) struct AppData {
+pub struct AppData {
     pub(crate) link: Arc<dyn Link>,
     pub(crate) node: NodeId,
-    pub(crate) store: Store,
-    /// The directory with the records of this node's instances.
-    pub(crate) instances: PathBuf,
+    pub(crate) disk: Arc<dyn Disk>,
     pub(crate) platform: Arc<dyn Platform>,
-    pub(crate) last_seen: Mutex<BTreeMap<Name, LastSeen>>,
+    last_seen: Mutex<BTreeMap<Name, LastSeen>>,
 }
 
 impl AppData {
+    /// The data of a node that is a machine.
+    pub fn new(link: Arc<dyn Link>, node: NodeId, disk: Arc<dyn Disk>) -> Self {
+        AppData::on(Arc::new(Machine), link, node, disk)
+    }
+
+    pub(crate) fn on(
+        platform: Arc<dyn Platform>,
+        link: Arc<dyn Link>,
+        node: NodeId,
+        disk: Arc<dyn Disk>,
+    ) -> Self {
+        AppData {
+            link,
+            node,
+            disk,
+            platform,
+            last_seen: Mutex::default(),
+        }
+    }
+
     /// What to report in a cluster whose directories have no identities yet.
-    pub(crate) fn changes(&self, assignment: &Assignment) -> BTreeMap<Name, DataReport> {
+    pub fn changes(&self, assignment: &Assignment) -> BTreeMap<Name, DataReport> {
         let levels = data::FEATURE_LEVEL..data::DIRECTORIES_FEATURE_LEVEL;
         if !levels.contains(&assignment.feature_level) || !self.platform.has_directories() {
             return BTreeMap::new();
@@ -42,11 +66,28 @@ impl AppData {
             DataLocation::Here(data) | DataLocation::Lost(data) => Some((app, Some(data))),
             DataLocation::OtherNode => None,
         });
-        self.store.reports(self.node, recorded)
+        let mut store = None;
+        let mut is_own = |data: &Data| *store.get_or_insert_with(|| self.disk.id().ok()) == Some(data.store);
+        let changes = recorded.filter_map(|(app, data)| {
+            // An unreadable directory counts as neither. If its data were reported as gone, the app would start without it.
+            let change = match (data, self.disk.holds(app).ok()?) {
+                (None, true) => DataReport::Found,
+                (Some(data), false) if data.node == self.node && is_own(data) => DataReport::Gone,
+                // The machine had joined as another member before, or the directory was moved.
+                (Some(data), true) if is_own(data) => {
+                    let is_moved = data.node == self.node && data.path != self.disk.of(app).to_string_lossy();
+                    let is_taken_over = data.node != self.node && data.waiting_since.is_some();
+                    (is_moved || is_taken_over).then_some(DataReport::Found)?
+                }
+                _ => return None,
+            };
+            Some((app.clone(), change))
+        });
+        changes.collect()
     }
 
-    pub(crate) async fn report(&self, app: &Name, change: DataReport) -> Result<(), CallError> {
-        let store = self.store.id().map_err(|error| {
+    pub async fn report(&self, app: &Name, change: DataReport) -> Result<(), CallError> {
+        let store = self.disk.id().map_err(|error| {
             CallError::Transient(format!("cannot read the ID of the app data directory: {error}"))
         })?;
         let app = app.clone();
@@ -54,7 +95,7 @@ impl AppData {
             DataReport::Gone => Report::DataGone { app, store },
             DataReport::Found => Report::DataFound {
                 store,
-                path: self.store.of(&app).to_string_lossy().into_owned(),
+                path: self.disk.of(&app).to_string_lossy().into_owned(),
                 app,
             },
         };
@@ -62,14 +103,14 @@ impl AppData {
     }
 
     /// Reports an app's data if there are any and no node has reported them yet.
-    pub(crate) async fn report_first(&self, app: &Name) -> Result<(), CallError> {
+    pub async fn report_first(&self, app: &Name) -> Result<(), CallError> {
         let assignment = self.link.assignment();
         if let Some(volume) = self.platform.volume(app) {
             return self.report_volume(&assignment, app, volume).await;
         }
         if assignment.feature_level >= data::FEATURE_LEVEL
             && *assignment.data(app) == DataLocation::Nowhere
-            && self.store.holds(app).unwrap_or(false)
+            && self.disk.holds(app).unwrap_or(false)
             && !(self.has_identities(&assignment) && self.sync(app).await.is_ok())
         {
             // The app is pinned to this node even if its directory cannot be given an identity.
@@ -78,10 +119,18 @@ impl AppData {
         Ok(())
     }
 
+    /// Two nodes may both find the first data of an app. A replica on the one that was second must not get any traffic.
+    pub fn check_may_serve(&self, app: &Name) -> Result<(), Failure> {
+        match self.link.assignment().data(app) {
+            DataLocation::OtherNode => Err(Failure::transient("the app's data is on another node")),
+            DataLocation::Here(_) | DataLocation::Lost(_) | DataLocation::Nowhere => Ok(()),
+        }
+    }
+
     /// Gives a group its data directory, which pins its services to this node.
-    pub(crate) async fn claim_for_group(&self, group: &Name) -> Result<(), String> {
+    pub async fn claim_for_group(&self, group: &Name) -> Result<(), String> {
         self.verify(group).await?;
-        self.store
+        self.disk
             .mark_group(group)
             .map_err(|error| format!("cannot create the group's data directory: {error}"))?;
         self.report_first(group).await.map_err(|error| error.to_string())
@@ -119,16 +168,16 @@ impl AppData {
     }
 
     /// Checks that the directory in place is the one that the app must use. Nothing may run on it or back it up before that.
-    pub(crate) async fn verify(&self, app: &Name) -> Result<(), String> {
+    pub async fn verify(&self, app: &Name) -> Result<(), String> {
         if let Some(reason) = self.missing(app) {
             return Err(reason);
         }
         let assignment = self.link.assignment();
         let is_home = matches!(assignment.data(app), DataLocation::Here(_));
-        let is_empty = || self.store.holds(app).is_ok_and(|holds| !holds);
+        let is_empty = || self.disk.holds(app).is_ok_and(|holds| !holds);
         // An empty directory with a marker may have been given up. Data that the app wrote to it would be set aside later.
         let is_unmarked = || {
-            let found = self.store.directories(app);
+            let found = self.disk.directories(app);
             found.is_ok_and(|found| in_place(&found).is_none_or(|it| it.marker.is_none()))
         };
         if !self.has_identities(&assignment) || (!is_home && is_empty() && is_unmarked()) {
@@ -158,23 +207,25 @@ impl AppData {
                 .filter(|it| is_superseded(&record, it))
                 .map(|_| Problem::Superseded),
         };
-        let Some(problem) = problem else { return Ok(()) };
+        let Some(problem) = problem.filter(|_| !mutant::on(Mutant::DirectoryUnverified)) else {
+            return Ok(());
+        };
         Err(format!(
             "the app's data directory {} {}",
-            self.store.of(app).display(),
+            self.disk.of(app).display(),
             problem.explain(app)
         ))
     }
 
     /// As [`AppData::verify`] without a server: whether the directory in place is the one that was last checked.
-    pub(crate) async fn is_unchanged(&self, app: &Name) -> bool {
+    pub async fn is_unchanged(&self, app: &Name) -> bool {
         let all = self.last_seen.lock().ok().and_then(|all| all.get(app).cloned());
         let Some(last_seen) = all else { return true };
         let last_seen = last_seen.lock().await.clone();
         let Some(last_seen) = last_seen.filter(|it| it.marker.is_some()) else {
             return true;
         };
-        let found = self.store.directories(app).unwrap_or_default();
+        let found = self.disk.directories(app).unwrap_or_default();
         in_place(&found).is_some_and(|it| it.inode == last_seen.inode && (!it.is_empty || last_seen.is_empty))
     }
 
@@ -192,7 +243,7 @@ impl AppData {
             return None;
         };
         // The driver checks the claim.
-        let here = !self.platform.has_directories() || self.store.id().is_ok_and(|id| id == data.store);
+        let here = !self.platform.has_directories() || self.disk.id().is_ok_and(|id| id == data.store);
         (!here).then(|| {
             format!(
                 "the app's data was not found in {} on this node; check that the disk is mounted and that \

@@ -3,26 +3,26 @@
 //! The node identifies directories, reports them, and carries out recorded orders. It never decides which one is right.
 
 use super::AppData;
+use super::disk::{Disk, blocking};
 use crate::failure::show_error;
 use crate::{Assignment, DataLocation, Receipt, Report};
 use onward_node::{CallError, Tasks};
-use onward_runner_drivers::stop_kept;
-use onward_runner_host::data::{Content, DataReport, LocalDirectory, Marker, Store, measure};
-use onward_runner_host::instance::instances_in;
+use onward_statemachine::mutant::{self, Mutant};
+
+use onward_runner_host::data::{Content, DataReport, LocalDirectory, Marker};
+
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
-    DIRECTORIES_FEATURE_LEVEL, Kind, NodeRecord, Observation, Order, REPORTED_MAX,
+    DIRECTORIES_FEATURE_LEVEL, Identity, Kind, NodeRecord, Observation, Order, REPORTED_MAX,
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use uuid::Uuid;
 
 const NAME: &str = "data directories";
 const INTERVAL: Duration = Duration::from_secs(1);
-/// How long a report may spend on measuring directories. An app may be waiting to start.
-const MEASURE_TIME: Duration = Duration::from_secs(1);
 /// A report can reveal an order, whose result is reported in turn.
 const ROUNDS_MAX: usize = 4;
 
@@ -50,7 +50,7 @@ impl AppData {
     }
 
     /// Synchronizes each app whose directories or record have changed, for as long as it is polled.
-    pub(crate) async fn run(&self, tasks: &Tasks) {
+    pub async fn run(&self, tasks: &Tasks) {
         if !self.platform.has_directories() {
             return;
         }
@@ -79,8 +79,7 @@ impl AppData {
                 known.insert(records.map(|(app, record)| (app, (None, record))).collect())
             }
         };
-        let store = self.store.clone();
-        let mut found = blocking(move || store.all_directories()).await?;
+        let mut found = blocking(&self.disk, |disk| disk.all_directories()).await?;
         // Most apps never write anything.
         let is_used = |it: &LocalDirectory| it.marker.is_some() || !it.is_empty;
         found.retain(|_, directories| directories.as_ref().is_none_or(|all| all.iter().any(is_used)));
@@ -154,7 +153,6 @@ impl AppData {
             let record = self.record(app).await?;
             let assignment = self.link.assignment();
             let work = Work {
-                store: self.store.clone(),
                 app: app.clone(),
                 record: record.clone(),
                 is_running: assignment
@@ -162,7 +160,9 @@ impl AppData {
                     .any(|(_, it)| it.instances.values().any(|row| row.process.is_some())),
             };
             // The lock moves along, because this future may be dropped before the work ends.
-            let worked = blocking(move || Ok((work.run(&mut last_seen)?, last_seen)));
+            let worked = blocking(&self.disk, move |disk| {
+                Ok((work.run(disk, &mut last_seen)?, last_seen))
+            });
             let ((store, directories), returned) = worked.await?;
             last_seen = returned;
 
@@ -170,7 +170,7 @@ impl AppData {
             if is_claimed {
                 self.report(app, DataReport::Found).await?;
             }
-            let observed = Vec::from_iter(
+            let mut observed = Vec::from_iter(
                 directories
                     .iter()
                     .filter_map(LocalDirectory::observation)
@@ -186,10 +186,14 @@ impl AppData {
                 return Ok(Synced { record, directories });
             }
             reported = Some(observed.clone());
+            let measured = blocking(&self.disk, move |disk| {
+                disk.measure(&mut observed);
+                Ok(observed)
+            });
             let report = Report::DataDirectories {
                 app: app.clone(),
                 store,
-                directories: blocking(move || Ok(measured(observed))).await?,
+                directories: measured.await?,
             };
             if let Receipt::Refused(reason) = self.link.report(report).await? {
                 return Err(CallError::Transient(reason));
@@ -201,22 +205,19 @@ impl AppData {
     /// Kills the replicas of an app if other data has appeared at their path, as when a volume is mounted late. While they
     /// shut down, they would write their state over that data.
     async fn kill_if_swapped(&self, app: &Name, last_seen: Option<&LocalDirectory>) -> Result<(), CallError> {
-        let Some(before) = last_seen.cloned() else {
-            return Ok(());
-        };
-        let (store, instances, app) = (self.store.clone(), self.instances.clone(), app.clone());
-        let assignment = self.link.assignment();
-        let replicas = blocking(move || {
-            let is_swapped = in_place(&store.directories(&app)?).is_some_and(|now| {
-                now.inode != before.inode && now.marker.is_some() && now.identity() != before.identity()
-            });
-            let all = is_swapped.then(|| instances_in(&instances)).into_iter().flatten();
-            Ok(Vec::from_iter(
-                all.filter(|id| *assignment.data_owner(&id.app) == app),
-            ))
+        let Some(before) = last_seen else { return Ok(()) };
+        let name = app.clone();
+        let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
+        let is_swapped = in_place(&directories).is_some_and(|now| {
+            now.inode != before.inode && now.marker.is_some() && now.identity() != before.identity()
         });
-        let killed = stop_kept(&self.instances, replicas.await?, Duration::ZERO).await;
-        killed.map_err(CallError::transient)
+        if is_swapped {
+            let assignment = self.link.assignment();
+            self.disk
+                .kill_replicas(&|id| assignment.data_owner(&id.app) == app)
+                .await?;
+        }
+        Ok(())
     }
 
     pub(super) async fn record(&self, app: &Name) -> Result<NodeRecord, CallError> {
@@ -241,7 +242,7 @@ impl AppData {
                 in_place(directories).is_some_and(|it| !it.is_empty && !is_superseded(record, it))
             }
             DataLocation::Here(data) => {
-                data.store == store && data.path != self.store.of(app).to_string_lossy()
+                data.store == store && data.path != self.disk.of(app).to_string_lossy()
             }
             // The machine has joined again as another node.
             DataLocation::Lost(data) => data.store == store,
@@ -273,24 +274,8 @@ fn has_orders(record: &NodeRecord) -> bool {
     })
 }
 
-fn measured(mut directories: Vec<Observation>) -> Vec<Observation> {
-    let deadline = Instant::now() + MEASURE_TIME;
-    for directory in &mut directories {
-        directory.usage = measure(directory.path.as_ref(), deadline);
-    }
-    directories
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> Result<T, CallError> {
-    let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(CallError::transient)?.map_err(CallError::transient)
-}
-
 /// The part of a synchronization that touches the disk.
 struct Work {
-    store: Store,
     app: Name,
     record: NodeRecord,
     /// Whether a replica may be using the directory in place.
@@ -299,38 +284,42 @@ struct Work {
 
 impl Work {
     /// Returns the ID of the store, and the app's directories afterwards.
-    fn run(&self, last_seen: &mut Option<LocalDirectory>) -> io::Result<(Uuid, Vec<LocalDirectory>)> {
-        let store = match self.store.id() {
+    fn run(
+        &self,
+        disk: &dyn Disk,
+        last_seen: &mut Option<LocalDirectory>,
+    ) -> io::Result<(Uuid, Vec<LocalDirectory>)> {
+        let store = match disk.id() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok((Uuid::nil(), Vec::new())),
             id => id?,
         };
-        let mut directories = self.store.directories(&self.app)?;
+        let mut directories = disk.directories(&self.app)?;
         // Deletions come first, because the other steps may need the space.
         for directory in &directories {
             let is_in_use = directory.kind == Kind::InPlace && self.is_running;
             if order(&self.record, directory) == Some(Order::Delete) && !is_in_use {
-                self.store.delete(directory)?;
+                disk.delete(directory)?;
             }
         }
-        directories = self.store.directories(&self.app)?;
-        self.identify(store, &mut directories, last_seen.as_ref())?;
+        directories = disk.directories(&self.app)?;
+        self.identify(disk, store, &mut directories, last_seen.as_ref())?;
         let wanted = self.record.current.filter(|_| self.record.is_installing);
         let mut installed = directories.iter_mut();
         if let Some(wanted) = wanted
             && let Some(directory) = installed.find(|it| it.identity().is_some_and(|it| it.id == wanted.id))
         {
-            self.store.install(&self.app, directory, wanted.generation)?;
+            disk.install(&self.app, directory, wanted.generation)?;
         } else if let Some(directory) = directories.first_mut().filter(|it| it.kind == Kind::InPlace)
             && order(&self.record, directory) == Some(Order::SetAside)
             && !self.is_running
         {
-            if directory.is_empty && !self.record.is_home {
-                self.store.delete(directory)?;
+            if (directory.is_empty && !self.record.is_home) || mutant::on(Mutant::ReplacedDataDeleted) {
+                disk.delete(directory)?;
             } else {
-                self.store.set_aside(&self.app, directory)?;
+                disk.set_aside(&self.app, directory)?;
             }
         }
-        directories = self.store.directories(&self.app)?;
+        directories = disk.directories(&self.app)?;
         *last_seen = in_place(&directories).cloned();
         Ok((store, directories))
     }
@@ -338,10 +327,20 @@ impl Work {
     /// Gives each directory with data an identity of its own.
     fn identify(
         &self,
+        disk: &dyn Disk,
         store: Uuid,
         directories: &mut [LocalDirectory],
         last_seen: Option<&LocalDirectory>,
     ) -> io::Result<()> {
+        let new_marker = |generation, content| Marker {
+            identity: Identity {
+                id: disk.new_id(),
+                generation,
+            },
+            store,
+            content,
+            is_superseded: false,
+        };
         let mut ids = BTreeSet::new();
         for directory in directories {
             // The app has deleted the marker, for example with `rsync --delete`.
@@ -351,14 +350,14 @@ impl Work {
             let marker = match directory.marker.or(lost) {
                 Some(marker) if marker.store == store && ids.insert(marker.identity.id) => marker,
                 // Someone has copied the directory.
-                Some(marker) => Marker::new(store, marker.identity.generation, marker.content),
+                Some(marker) => new_marker(marker.identity.generation, marker.content),
                 None if directory.is_empty => continue,
                 None if directory.kind == Kind::InPlace => {
-                    Marker::new(store, self.record.next_generation, Content::Data)
+                    new_marker(self.record.next_generation, Content::Data)
                 }
-                None => Marker::new(store, 0, Content::Data),
+                None => new_marker(0, Content::Data),
             };
-            directory.mark(marker)?;
+            disk.mark(directory, marker)?;
         }
         Ok(())
     }

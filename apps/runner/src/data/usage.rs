@@ -1,10 +1,12 @@
 //! Measures the directories of an app, or the disks, of any node when someone lists them. Sizes change too often for the log.
 
 use onward_node::{DiskReport, Live, Members, Serve, Stream};
-use onward_runner_host::data::{Store, measure};
+use onward_runner_host::data::{LocalDirectory, Store, measure};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
 use onward_statemachine::{NodeId, codec};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
@@ -15,6 +17,7 @@ use tokio::time::timeout;
 use uuid::Uuid;
 
 const SERVICE: &str = "data-usage";
+const DIRECTORIES_SERVICE: &str = "data-directories";
 const DISKS_SERVICE: &str = "disks";
 const MEASURE_TIME: Duration = Duration::from_secs(2);
 /// How long a measurement of all directories may take, and how long a caller waits for it.
@@ -39,15 +42,8 @@ pub struct DataUsage {
 impl DataUsage {
     /// Also serves the requests of other nodes.
     pub fn new(members: Arc<dyn Members>, node: NodeId, store: Store, disks: Live<DiskReport>) -> Self {
-        let served = store.clone();
-        let serve: Serve = Arc::new(move |stream| {
-            let store = served.clone();
-            Box::pin(async move {
-                // The node that has asked falls back to the recorded sizes.
-                let _ = timeout(REQUEST_TIMEOUT, respond(store, stream)).await;
-            })
-        });
-        members.serve(SERVICE, serve);
+        members.serve(SERVICE, service(&store, measure_all));
+        members.serve(DIRECTORIES_SERVICE, service(&store, list));
         let served = disks.clone();
         let serve: Serve = Arc::new(move |mut stream| {
             let report = serde_json::to_vec(&*served.get()).expect("a report is JSON");
@@ -96,23 +92,78 @@ impl DataUsage {
 
     /// The usage of an app's directories on a node, by their IDs. It is empty if the node does not respond.
     pub async fn of(&self, node: NodeId, app: Name) -> BTreeMap<Uuid, Usage> {
-        if node == self.node {
-            return local(self.store.clone(), app).await;
-        }
-        let response = timeout(REQUEST_TIMEOUT, self.request(node, &app)).await;
-        response.ok().and_then(Result::ok).unwrap_or_default()
+        self.ask(node, SERVICE, measure_all, app)
+            .await
+            .unwrap_or_default()
     }
 
-    async fn request(&self, node: NodeId, app: &Name) -> io::Result<BTreeMap<Uuid, Usage>> {
-        let mut stream = self.members.connect(node, SERVICE).await?;
-        send(&mut stream, app.0.as_bytes()).await?;
-        codec::decode(&receive(&mut stream).await?).map_err(io::Error::other)
+    /// Whether each directory of an app on a node is empty.
+    pub async fn directories(&self, node: NodeId, app: Name) -> BTreeMap<Uuid, bool> {
+        if let Some(found) = self.ask(node, DIRECTORIES_SERVICE, list, app.clone()).await {
+            return found;
+        }
+        // 0.3.0 has only the other service.
+        let measured = self.of(node, app).await.into_iter();
+        measured.map(|(id, usage)| (id, usage.bytes == 0)).collect()
+    }
+
+    async fn ask<T: DeserializeOwned + Send + 'static>(
+        &self,
+        node: NodeId,
+        service: &str,
+        inspect: Inspect<T>,
+        app: Name,
+    ) -> Option<BTreeMap<Uuid, T>> {
+        if node == self.node {
+            return locally(self.store.clone(), inspect, app).await.ok();
+        }
+        let request = async {
+            let mut stream = self.members.connect(node, service).await?;
+            send(&mut stream, app.0.as_bytes()).await?;
+            receive(&mut stream).await
+        };
+        codec::decode(&timeout(REQUEST_TIMEOUT, request).await.ok()?.ok()?).ok()
     }
 }
 
-async fn respond(store: Store, mut stream: Stream) -> io::Result<()> {
-    let app = String::from_utf8(receive(&mut stream).await?).map_err(io::Error::other)?;
-    send(&mut stream, &codec::encode(&local(store, Name(app)).await)).await
+type Inspect<T> = fn(Vec<LocalDirectory>) -> BTreeMap<Uuid, T>;
+
+fn measure_all(directories: Vec<LocalDirectory>) -> BTreeMap<Uuid, Usage> {
+    let deadline = Instant::now() + MEASURE_TIME;
+    let usage = |it: &LocalDirectory| Some((it.identity()?.id, measure(&it.path, deadline)?));
+    directories.iter().filter_map(usage).collect()
+}
+
+fn list(directories: Vec<LocalDirectory>) -> BTreeMap<Uuid, bool> {
+    directories
+        .iter()
+        .filter_map(|it| Some((it.identity()?.id, it.is_empty)))
+        .collect()
+}
+
+async fn locally<T: Send + 'static>(
+    store: Store,
+    inspect: Inspect<T>,
+    app: Name,
+) -> io::Result<BTreeMap<Uuid, T>> {
+    Ok(tokio::task::spawn_blocking(move || inspect(store.directories(&app).unwrap_or_default())).await?)
+}
+
+fn service<T: Serialize + Send + Sync + 'static>(store: &Store, inspect: Inspect<T>) -> Serve {
+    let store = store.clone();
+    Arc::new(move |mut stream| {
+        let store = store.clone();
+        let respond = async move {
+            let app = String::from_utf8(receive(&mut stream).await?).map_err(io::Error::other)?;
+            send(
+                &mut stream,
+                &codec::encode(&locally(store, inspect, Name(app)).await?),
+            )
+            .await
+        };
+        // The node that has asked notices a failure by itself.
+        Box::pin(async move { drop(timeout(REQUEST_TIMEOUT, respond).await) })
+    })
 }
 
 async fn send(stream: &mut Stream, bytes: &[u8]) -> io::Result<()> {
@@ -125,15 +176,4 @@ async fn receive(stream: &mut Stream) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; stream.read_u32().await?.min(RESPONSE_BYTES_MAX) as usize];
     stream.read_exact(&mut bytes).await?;
     Ok(bytes)
-}
-
-async fn local(store: Store, app: Name) -> BTreeMap<Uuid, Usage> {
-    let measured = tokio::task::spawn_blocking(move || {
-        let deadline = Instant::now() + MEASURE_TIME;
-        let directories = store.directories(&app).unwrap_or_default().into_iter();
-        directories
-            .filter_map(|it| Some((it.identity()?.id, measure(&it.path, deadline)?)))
-            .collect()
-    });
-    measured.await.unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 //! The loop keeps no state that matters, so a node that was killed at any point resumes from there. Every action may run twice:
 //! reports are fenced, and a driver starts an instance at most once.
 
-mod plan;
+pub(crate) mod plan;
 #[cfg(test)]
 mod tests;
 

@@ -16,26 +16,26 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 #[derive(Debug, Default)]
-pub(super) struct Observed {
-    pub(super) now: Millis,
+pub struct Observed {
+    pub now: Millis,
     /// The statuses of the serving instances.
-    pub(super) statuses: BTreeMap<InstanceId, Status>,
+    pub statuses: BTreeMap<InstanceId, Status>,
     /// This node's offer, if the cluster records offers.
-    pub(super) offer: Option<Offer>,
+    pub offer: Option<Offer>,
     /// Its capacity, if the cluster records capacities.
-    pub(super) capacity: Option<Capacity>,
-    pub(super) data_changes: BTreeMap<Name, DataReport>,
+    pub capacity: Option<Capacity>,
+    pub data_changes: BTreeMap<Name, DataReport>,
     /// The instances on the machine, with their confirmed records.
-    pub(super) found: Vec<(InstanceId, InstanceRecord, Status)>,
-    pub(super) is_cut_off: bool,
+    pub found: Vec<(InstanceId, InstanceRecord, Status)>,
+    pub is_cut_off: bool,
     /// The instances that the node can restart without a server; `None` on a node that never does.
-    pub(super) restartable: Option<BTreeSet<InstanceId>>,
+    pub restartable: Option<BTreeSet<InstanceId>>,
     /// The result of [`restarted`].
-    pub(super) restarted: BTreeMap<InstanceId, Process>,
+    pub restarted: BTreeMap<InstanceId, Process>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-pub(super) enum Action {
+pub enum Action {
     RunStep(StepId),
     Launch {
         id: InstanceId,
@@ -114,15 +114,15 @@ impl fmt::Display for Action {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Plan {
-    pub(super) actions: Vec<Action>,
+pub struct Plan {
+    pub actions: Vec<Action>,
     /// When the backoff of a step expires.
-    pub(super) wake_at: Option<Millis>,
+    pub wake_at: Option<Millis>,
     /// The apps that have an action, or a step that waits.
-    pub(super) busy: BTreeSet<Name>,
+    pub busy: BTreeSet<Name>,
 }
 
-pub(super) fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
+pub fn plan(assignment: &Assignment, observed: &Observed) -> Plan {
     let mut plan = Plan::default();
     for (name, app) in assignment.apps.iter() {
         let planned = plan.actions.len();
@@ -218,7 +218,7 @@ fn serving_action(
 }
 
 /// The running instances whose process is not the recorded one.
-pub(super) fn restarted(
+pub fn restarted(
     assignment: &Assignment,
     statuses: &BTreeMap<InstanceId, Status>,
 ) -> BTreeMap<InstanceId, Process> {

@@ -354,7 +354,7 @@ impl Releaser {
             .get(app)
             .into_iter()
             .flat_map(|it| it.instances.keys());
-        let trees = replicas.map(|id| id.home(&self.programs.data.instances).join("app"));
+        let trees = replicas.map(|id| id.home(&self.programs.instances).join("app"));
         for tree in trees.chain([build.to_owned()]) {
             for (name, path) in &spec.container.volumes {
                 let is_file = |part: &&Path| tree.join(part).symlink_metadata().is_ok_and(|it| it.is_file());

@@ -93,6 +93,9 @@ impl Starter {
             return Ok(failure.into());
         }
         self.data.report_first(&id.app).await?;
-        Ok(StepEnd::Done(Progress::Switched))
+        Ok(match self.data.check_may_serve(&id.app) {
+            Ok(()) => StepEnd::Done(Progress::Switched),
+            Err(failure) => failure.into(),
+        })
     }
 }

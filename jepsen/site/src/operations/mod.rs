@@ -29,6 +29,7 @@ macro_rules! operations {
 mod back_up;
 mod back_up_cluster;
 mod careless_team;
+mod compare;
 mod compose;
 mod drain;
 mod drill;
@@ -59,6 +60,7 @@ operations![
     back_up,
     back_up_cluster,
     careless_team,
+    compare,
     compose,
     drain,
     drill,

@@ -13,6 +13,8 @@ use uuid::Uuid;
 
 /// The feature level from which data directories have identities, and restores can be reverted.
 pub const DIRECTORIES_FEATURE_LEVEL: u32 = 12;
+/// The feature level of 0.4.0, which corrects several decisions about restores and failovers.
+pub const SAFE_FAILOVER_FEATURE_LEVEL: u32 = 13;
 /// The maximum number of directories of one app that one node reports.
 pub const REPORTED_MAX: usize = 100;
 /// The maximum number of names in [`Kind::Temporary`].

@@ -6,6 +6,7 @@ use super::{BackupCommand, Layout, WalBatch};
 use super::{
     DirectoryEvent, Event, Failure, LoadOutcome, PATH_BYTES_MAX, Refusal, StartFailure, VerifyOutcome,
 };
+use crate::core::mutant::{self, Mutant};
 use crate::core::{Millis, NodeId, Range, Revision, check_label};
 use crate::deployments::apps;
 use crate::deployments::instances::bounded;
@@ -318,7 +319,8 @@ impl Draft<'_> {
             });
         }
         let previous = self.row.previous().and_then(|previous| previous.identity);
-        if self.is_busy() || previous.is_some_and(|previous| previous.id == id) {
+        let is_needed = self.is_busy() || previous.is_some_and(|previous| previous.id == id);
+        if is_needed && !mutant::on(Mutant::UndoTargetDeleted) {
             return self.refuse(|app| Refusal::Busy { app });
         }
         if has_left {

@@ -7,6 +7,7 @@ use super::types::get;
 use super::wal::{WAL, delete_others};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -286,6 +287,17 @@ pub(super) fn evolve(
             PACKS.delete(txn, &(app.clone(), backup));
             for chain in &mut row.chains {
                 chain.bases.retain(|base| base.backup != backup);
+            }
+            if system::gate(txn)?.feature_level >= SAFE_FAILOVER_FEATURE_LEVEL {
+                for copy in &mut row.copies {
+                    copy.backup.take_if(|it| *it == backup);
+                }
+                if let Some(Operation::Trial { previous, .. } | Operation::Revert { previous, .. }) =
+                    &mut row.operation
+                {
+                    previous.last_backup.take_if(|it| *it == backup);
+                    previous.origin.take_if(|it| *it == backup);
+                }
             }
             row.verifications.remove(&backup);
             row.verifying.take_if(|it| it.backup == backup);

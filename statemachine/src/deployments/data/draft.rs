@@ -8,6 +8,7 @@ use super::{
 use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
 use crate::deployments::apps::{self, App, Name};
 use crate::deployments::instances::{self, Serving};
+use crate::log::system;
 use uuid::Uuid;
 
 pub(super) type Verdict<T = ()> = Result<T, Stop<Refusal>>;
@@ -72,6 +73,10 @@ impl<'a> Draft<'a> {
 
     pub(super) fn refuse<T>(&self, refusal: impl FnOnce(Name) -> Refusal) -> Verdict<T> {
         refuse(refusal(self.app.clone()))
+    }
+
+    pub(super) fn has_level(&self, level: u32) -> Result<bool, Fault> {
+        Ok(system::gate(self.view)?.feature_level >= level)
     }
 
     pub(super) fn declared(&self) -> Verdict<App> {

@@ -1,7 +1,7 @@
 //! Why a backup, a restore or an import has failed. Only the output of programs is stored as text.
 
 use super::{Backups, Directories};
-use crate::core::NodeId;
+use crate::core::{Millis, NodeId};
 use crate::deployments::apps::Name;
 use crate::deployments::instances::{REASON_BYTES_MAX, bounded};
 use serde::{Deserialize, Serialize};
@@ -114,6 +114,16 @@ impl fmt::Display for LoadEnd {
 }
 
 impl Directories {
+    /// When the app last did not start on the data that was to replace its lost data, if nothing has failed since.
+    pub fn unusable_at(&self, backups: &Backups) -> Option<Millis> {
+        let (at, reported) = backups.failure.as_ref()?;
+        let is_unusable = matches!(
+            self.last_failure,
+            Some(Failure::StillUnusable(StartFailure::Rollout(_)))
+        );
+        (is_unusable && reported.is_empty()).then_some(*at)
+    }
+
     /// Why the last backup or restore failed. [`Backups`] has the text if a node has reported it, and is otherwise blank.
     pub fn describe_failure(&self, backups: &Backups) -> Option<String> {
         let (_, reported) = backups.failure.as_ref()?;

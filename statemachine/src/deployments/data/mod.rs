@@ -36,6 +36,7 @@ mod wal;
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };
+pub use check::broken_rules;
 pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use coverage::Coverage;
@@ -48,7 +49,7 @@ pub use failure::{Failure, LoadEnd, LoadOutcome, StartFailure};
 pub use load::{Imported, Load, LoadSource, LoadStep};
 pub use members::{member_ahead, nodes_of_other_members};
 pub use nodes::{
-    NodeRecord, StrandedData, apps_on, deleted_apps_on, interruptions, is_external, needed_nodes,
+    NodeRecord, StrandedData, apps_on, deleted_apps_on, handover, interruptions, is_external, needed_nodes,
     node_record, stranded,
 };
 pub use retention::retained;
@@ -58,4 +59,4 @@ pub use stored::{
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use verification::{Verification, VerifyOutcome, Verifying};
-pub use wal::{Base, Chain, Replay, WalBatch, can_recover_into, plan_replay};
+pub use wal::{Base, Chain, Replay, WalBatch, batches, can_recover_into, plan_replay};

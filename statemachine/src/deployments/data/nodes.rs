@@ -2,11 +2,15 @@
 
 use super::directories::*;
 use super::{Backups, Data, backups, get, list};
+use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, NodeId, View};
-use crate::deployments::addons;
 use crate::deployments::apps::{self, Name};
+use crate::deployments::{addons, nodes};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+
+/// The maximum number of apps in one entry.
+const HANDOVER_BATCH_MAX: usize = 500;
 
 /// The part of an app's directories that concerns one node. Agents receive it, so its encoding is frozen.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -96,7 +100,7 @@ pub fn stranded(view: &dyn View, nodes: &BTreeSet<NodeId>) -> Result<Vec<Strande
         let Some(declared) = apps::get(view, &app)?.filter(|declared| !declared.deleting) else {
             continue;
         };
-        if !is_external(view, &app)? {
+        if !is_external(view, &app)? && (declared.running || !mutant::on(Mutant::StoppedAppStranded)) {
             found.push(StrandedData {
                 app,
                 node,
@@ -109,6 +113,21 @@ pub fn stranded(view: &dyn View, nodes: &BTreeSet<NodeId>) -> Result<Vec<Strande
         }
     }
     Ok(found)
+}
+
+/// The commands that empty a node which is about to be replaced, or `None` once no app data depends on it.
+pub fn handover(view: &dyn View, node: NodeId) -> Result<Option<Vec<crate::Command>>, Fault> {
+    let stranded = stranded(view, &BTreeSet::from([node]))?;
+    let waiting = stranded.iter().filter(|data| !data.is_moving);
+    let mut commands = Vec::from_iter(
+        waiting
+            .take(HANDOVER_BATCH_MAX)
+            .map(|it| super::DirectoryCommand::Evacuate.on(&it.app)),
+    );
+    if !commands.is_empty() {
+        commands.insert(0, crate::Command::Nodes(nodes::Command::Drain { node }));
+    }
+    Ok((!stranded.is_empty()).then_some(commands))
 }
 
 /// The deleted apps whose data is still on a node. It cannot move, and stays until someone deletes it too.

@@ -118,8 +118,11 @@ impl Draft<'_> {
 
     pub(super) fn fail_over(&mut self, node: NodeId) -> Verdict {
         // If the WAL did not replay in the last attempt, the backup alone is better than nothing.
-        let has_failed =
-            self.backups.failure.is_some() && matches!(self.row.last_failure, Some(Failure::Reverted(_)));
+        let has_failed = if self.has_level(SAFE_FAILOVER_FEATURE_LEVEL)? {
+            self.row.unusable_at(&self.backups).is_some()
+        } else {
+            self.backups.failure.is_some() && matches!(self.row.last_failure, Some(Failure::Reverted(_)))
+        };
         let replay = if has_failed {
             None
         } else {

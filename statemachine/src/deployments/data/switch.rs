@@ -9,6 +9,7 @@ use super::{
     BackupEvent, DirectoryEvent, Event, Failure, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring,
     StartFailure, is_external,
 };
+use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, NodeId, Revision};
 use crate::deployments::instances::{self, bounded};
 use crate::deployments::{addons, apps};
@@ -283,7 +284,9 @@ impl Draft<'_> {
         self.record(DirectoryEvent::Committed {
             undo: replaced.map(|previous| Undo::Directory(previous.id)),
             failover: match purpose {
-                Purpose::Failover { failover, .. } => Some(failover),
+                Purpose::Failover { failover, .. } if !mutant::on(Mutant::FailoverWithoutAlarm) => {
+                    Some(failover)
+                }
                 _ => None,
             },
         });
@@ -309,7 +312,7 @@ impl Draft<'_> {
             origin: previous.origin,
         });
         if let Some(Identity { id, .. }) = self.row.current
-            && is_disposable
+            && (is_disposable || mutant::on(Mutant::RevertDeletesData))
         {
             let order = Order::Delete;
             self.record(DirectoryEvent::Ordered { id, order });

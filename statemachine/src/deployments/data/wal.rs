@@ -6,6 +6,7 @@ use super::draft::{Draft, Verdict};
 use super::{
     Backups, Directories, DirectoryEvent, Identity, Refusal, UPLOADED, backups, directories, is_external,
 };
+use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, Txn, View};
 use crate::deployments::addons;
 use crate::deployments::apps::Name;
@@ -68,7 +69,8 @@ pub struct Replay {
 
 pub(super) const WAL: Table<(Name, u64), WalBatch> = Table::new(keys::WAL_BATCHES, "wal batches");
 
-pub(super) fn batches(
+/// The WAL that an app has archived at these revisions.
+pub fn batches(
     view: &dyn View,
     app: &Name,
     first: Revision,
@@ -212,7 +214,11 @@ pub fn plan_replay(view: &dyn View, source: &Name, target: Option<Millis>) -> Re
     let mut needed = batches(view, source, first, chain.last)?;
     // A commit gets its time before it is written, so it may be in the following batch.
     if let Some(index) = needed.iter().position(|(_, batch)| batch.until > until) {
-        needed.truncate(index + 2);
+        needed.truncate(if mutant::on(Mutant::ReplayEndsEarly) {
+            index
+        } else {
+            index + 2
+        });
     }
     Ok(Some(Replay {
         source: source.clone(),
@@ -301,7 +307,12 @@ impl Draft<'_> {
                 .iter()
                 .rposition(|it| it.from <= horizon && !self.row.has_failed(it.backup));
             chain.bases.drain(..oldest.unwrap_or(0));
-            let needed = chain.bases.first().map(|it| it.requested).or(self.backups.asked);
+            let base = if mutant::on(Mutant::WalExpiresEarly) {
+                chain.bases.last()
+            } else {
+                chain.bases.first()
+            };
+            let needed = base.map(|it| it.requested).or(self.backups.asked);
             chain.first = chain.first.max(needed.unwrap_or_default());
         }
         if chains != self.row.chains {

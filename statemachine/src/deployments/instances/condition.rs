@@ -133,7 +133,17 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
 
 /// The last deploy or rollback of an app, if it failed. Later restarts do not hide it.
 fn failed_deploy(view: &dyn View, name: &Name) -> Result<Option<RolloutNumber>, Fault> {
-    let mut failed = None;
+    let Some((number, failed)) = last_deploy(view, name)?.filter(|(_, row)| row.step == Step::Failed) else {
+        return Ok(None);
+    };
+    // A later deploy of its group skips a service that is back at the declaration which it runs.
+    let group = last_deploy(view, &apps::data_owner(view, name)?)?;
+    let is_overtaken = group.is_some_and(|(_, row)| row.step == Step::Done && row.created > failed.created);
+    Ok((!is_overtaken).then_some(number))
+}
+
+fn last_deploy(view: &dyn View, name: &Name) -> Result<Option<(RolloutNumber, Rollout)>, Fault> {
+    let mut last = None;
     ROLLOUTS.scan(
         view,
         &Range::within(name),
@@ -142,11 +152,11 @@ fn failed_deploy(view: &dyn View, name: &Name) -> Result<Option<RolloutNumber>, 
             if row.kind.runs_again() {
                 return Ok(ControlFlow::Continue(()));
             }
-            failed = (row.step == Step::Failed).then_some(number);
+            last = Some((number, row));
             Ok(ControlFlow::Break(()))
         },
     )?;
-    Ok(failed)
+    Ok(last)
 }
 
 /// Whether the last instance that ended was a worker, just now, and nothing has failed since it was started.

@@ -1,6 +1,7 @@
 //! The part of etcd's v2 API that Patroni uses. A member logs in with its name and the group's password.
 
-use super::{Latest, Store, authenticate, patroni};
+use super::keys::{Conditions, Error, Key};
+use super::{Store, authenticate};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
@@ -11,30 +12,17 @@ use hyper::server::conn::http1;
 use hyper_util::rt::TokioIo;
 use onward_node::{CallError, Stream};
 use onward_servers_ingress::databases::STORE_SERVICE;
-use onward_statemachine::deployments::addons::replication::{self, Group, Meaning, VALUE_BYTES_MAX};
-use onward_statemachine::deployments::addons::{self, Id};
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::addons::replication::VALUE_BYTES_MAX;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::{data, nodes};
 use serde_json::{Value, json};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::AsyncWriteExt;
 
 type Parameters = BTreeMap<String, String>;
-
-/// The errors of etcd that Patroni distinguishes, with their codes.
-#[derive(Debug, Clone, Copy)]
-enum Error {
-    NotFound = 100,
-    Mismatch = 101,
-    Exists = 105,
-    Unauthorized = 110,
-    Invalid = 209,
-    /// Patroni reads all keys again.
-    WatchEnded = 401,
-}
 
 pub(super) fn serve(store: &Arc<Store>) {
     let served = Arc::downgrade(store);
@@ -110,94 +98,33 @@ async fn respond(store: &Store, request: Request<Incoming>) -> Result<Result<Val
         return Ok(Err(Error::WatchEnded));
     }
 
-    let memory = store.memory(group.formed);
-    let mut memory = memory.lock().await;
-    store.confirm_leadership().await?;
-    let current = store
-        .context
-        .reader
-        .read(|view| replication::group_of(view, &member));
-    let Some((id, group)) = current.filter(|(_, current)| current.formed == group.formed) else {
-        return Ok(Err(Error::Unauthorized));
-    };
-    let value = match (&head.method, parameters.get("value")) {
+    let outcome = match (&head.method, parameters.get("value")) {
         (&Method::GET, _) if key.is_empty() => {
             let host = authority.rsplit_once(':').map_or(authority, |(host, _)| host);
-            let nodes = list(store, (&id, &group), &memory, host);
-            let nodes = nodes.into_iter().map(|(key, text, index)| {
-                json!({"key": format!("{scope}/{key}"), "value": text, "modifiedIndex": index})
-            });
-            let directory = json!({"key": scope, "dir": true, "nodes": Vec::from_iter(nodes)});
-            return Ok(Ok(json!({"action": "get", "node": directory})));
+            let listed = store.list(&member, group.formed, host).await?;
+            return Ok(listed.map(|keys| {
+                let node = |key: Key| json!({"key": format!("{scope}/{}", key.name), "value": key.text, "modifiedIndex": key.index});
+                let nodes = Vec::from_iter(keys.into_iter().map(node));
+                json!({"action": "get", "node": {"key": scope, "dir": true, "nodes": nodes}})
+            }));
         }
-        (&Method::PUT, Some(text)) if key != patroni::CONFIG => Some(replication::Value {
-            meaning: patroni::meaning(key, text, group.leader()),
-            text: text.clone(),
-        }),
-        (&Method::DELETE, _) => None,
+        (&Method::PUT, Some(text)) => {
+            store.set(&member, group.formed, key, Some(text), conditions(&parameters))
+        }
+        (&Method::DELETE, _) => store.set(&member, group.formed, key, None, conditions(&parameters)),
         _ => return Ok(Err(Error::Invalid)),
     };
-    if let Err(error) = check_conditions(group.keys.get(key), &parameters, value.is_none()) {
-        return Ok(Err(error));
-    }
-    let written = store.write((&id, &group), &mut memory, key, value).await?;
-    let node = |index| json!({"action": "set", "node": {"key": key, "modifiedIndex": index}});
-    Ok(written.map(|revision| node(revision.0)).ok_or(Error::Exists))
+    let node =
+        |revision: Revision| json!({"action": "set", "node": {"key": key, "modifiedIndex": revision.0}});
+    Ok(outcome.await?.map(node))
 }
 
-fn check_conditions(
-    entry: Option<&replication::Entry>,
-    parameters: &Parameters,
-    is_deletion: bool,
-) -> Result<(), Error> {
-    let exists = parameters.get("prevExist").map(|text| text == "true");
+fn conditions(parameters: &Parameters) -> Conditions<'_> {
     let index = parameters.get("prevIndex").filter(|index| *index != "0");
-    let text = parameters.get("prevValue");
-    match entry {
-        None if is_deletion || exists == Some(true) || index.or(text).is_some() => Err(Error::NotFound),
-        None => Ok(()),
-        Some(_) if exists == Some(false) => Err(Error::Exists),
-        Some(entry)
-            if index.is_some_and(|index| *index != entry.modified.0.to_string())
-                || text.is_some_and(|text| *text != entry.value.text) =>
-        {
-            Err(Error::Mismatch)
-        }
-        Some(_) => Ok(()),
+    Conditions {
+        exists: parameters.get("prevExist").map(|text| text == "true"),
+        // No key has the index 0, so an invalid index never matches.
+        index: index.map(|index| index.parse().unwrap_or(0)),
+        text: parameters.get("prevValue").map(String::as_str),
     }
-}
-
-/// Each key with its value and its index, for a member that reaches the private ports at `host`.
-fn list(
-    store: &Store,
-    (id, group): (&Id, &Group),
-    memory: &BTreeMap<String, Latest>,
-    host: &str,
-) -> Vec<(String, String, u64)> {
-    let (configuration, drained) = store.context.reader.read(|view| {
-        let nodes = nodes::drained(view)?;
-        let mut drained = BTreeSet::new();
-        for member in &group.members {
-            if data::get(view, member)?.is_some_and(|data| nodes.contains_key(&data.node)) {
-                drained.insert(member.clone());
-            }
-        }
-        Ok((addons::configuration(view, id)?, drained))
-    });
-    let excused = patroni::excused(group, &drained);
-    let config = patroni::config(group, configuration.wanted());
-    // Patroni reloads its configuration when the index differs.
-    let index = u64::from(crc32fast::hash(config.as_bytes())) + 1;
-    let mut all = vec![(patroni::CONFIG.to_owned(), config, index)];
-    for (key, entry) in &group.keys {
-        let latest = memory.get(key).filter(|it| it.modified == entry.modified);
-        let mut text = latest
-            .map_or(&entry.value.text, |it| &it.text)
-            .replace(patroni::ANY_NODE, host);
-        if matches!(&entry.value.meaning, Meaning::Member(member, _) if excused.contains(&member)) {
-            text = patroni::with_nosync(&text);
-        }
-        all.push((key.clone(), text, entry.modified.0));
-    }
-    all
 }

@@ -4,6 +4,7 @@
 //! works writes nothing. A new leader gives every key its full time to live.
 
 mod http;
+pub(crate) mod keys;
 mod patroni;
 mod usage;
 
@@ -34,7 +35,7 @@ struct Latest {
     renewed: Instant,
 }
 
-pub(crate) struct Store {
+pub struct Store {
     context: NodeContext,
     members: Arc<dyn Members>,
     /// By the revision at which the group was formed.

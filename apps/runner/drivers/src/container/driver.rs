@@ -7,7 +7,9 @@ use crate::{
 };
 use futures::stream::BoxStream;
 use onward_node::{BoxFuture, Piece, RunningCommand, Start};
+use onward_runner_host::processes::Pid;
 use onward_runner_host::sockets::Network;
+use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -113,6 +115,10 @@ impl Driver for ContainerDriver {
         Box::pin(self.attach(exec))
     }
 
+    fn commands(&self, app: &Name) -> Vec<Pid> {
+        self.shared.tracker.commands(app)
+    }
+
     fn stats(&self, handles: Vec<Handle>) -> BoxFuture<'_, BTreeMap<InstanceId, Stats>> {
         Box::pin(local::stats(handles))
     }
@@ -131,7 +137,7 @@ impl Driver for ContainerDriver {
     }
 
     fn pause(&self, handles: Vec<Handle>) -> BoxFuture<'_, Result<Paused, DriverError>> {
-        Box::pin(local::pause(handles))
+        Box::pin(local::pause(handles.iter().map(Handle::pid).collect()))
     }
 
     fn resume<'a>(&'a self, handle: &'a Handle) -> BoxFuture<'a, ()> {

@@ -48,6 +48,7 @@ type Keyboard = Pin<Box<dyn AsyncWrite + Send>>;
 impl ContainerDriver {
     /// Starts a command in the container of an instance, or in a new one.
     pub(super) async fn attach(&self, exec: Exec) -> Result<RunningCommand, DriverError> {
+        let app = exec.target.app().clone();
         let terminal = exec.terminal;
         let (runs, output, input) = match exec.target {
             ExecTarget::Beside(id) => self.beside(&self.name(&id), exec.words, terminal).await?,
@@ -87,6 +88,7 @@ impl ContainerDriver {
         };
         let (running, ends) = pipe();
         let engine = self.shared.engine.clone();
+        self.shared.tracker.command_started(app, runs.pid(&engine).await);
         if let Some(size) = terminal {
             runs.resize(&engine, size).await;
         }
@@ -253,6 +255,29 @@ impl Runs {
         if let Err(error) = resized.await {
             tracing::debug!(%error, "terminal resize failed");
         }
+    }
+
+    /// The command's first process, while it runs.
+    async fn pid(&self, engine: &Engine) -> Option<u32> {
+        let pid = match self {
+            Runs::Beside { id, mark } => {
+                let inspect = async |docker: bollard::Docker| docker.inspect_exec(id).await;
+                let pid = engine
+                    .ask("cannot inspect the exec session", inspect)
+                    .await
+                    .ok()?
+                    .pid;
+                // The engine learns the ID only after it has started the command.
+                let marked = || {
+                    processes::marked(mark)
+                        .first()
+                        .map(|it| i64::from(it.process.pid))
+                };
+                pid.filter(|pid| *pid != 0).or_else(marked)
+            }
+            Runs::Alone(name) => engine.container(name).await.ok()??.state?.pid,
+        };
+        pid?.try_into().ok()
     }
 
     /// Whether the command runs, and its exit status.

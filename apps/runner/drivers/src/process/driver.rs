@@ -7,6 +7,8 @@ use crate::{
 };
 use futures::stream::BoxStream;
 use onward_node::{BoxFuture, Piece, RunningCommand, Start};
+use onward_runner_host::processes::Pid;
+use onward_statemachine::deployments::apps::Name;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -91,6 +93,10 @@ impl Driver for ProcessDriver {
         Box::pin(self.attach(exec))
     }
 
+    fn commands(&self, app: &Name) -> Vec<Pid> {
+        self.tracker.commands(app)
+    }
+
     fn stats(&self, handles: Vec<Handle>) -> BoxFuture<'_, BTreeMap<InstanceId, Stats>> {
         Box::pin(local::stats(handles))
     }
@@ -110,7 +116,7 @@ impl Driver for ProcessDriver {
     }
 
     fn pause(&self, handles: Vec<Handle>) -> BoxFuture<'_, Result<Paused, DriverError>> {
-        Box::pin(local::pause(handles))
+        Box::pin(local::pause(handles.iter().map(Handle::pid).collect()))
     }
 
     fn resume<'a>(&'a self, handle: &'a Handle) -> BoxFuture<'a, ()> {

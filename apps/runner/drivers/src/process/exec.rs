@@ -89,6 +89,7 @@ type Outputs = Vec<(Output, Kind)>;
 impl ProcessDriver {
     /// Starts a command beside the processes of an instance, or in a folder of its own.
     pub(super) async fn attach(&self, exec: Exec) -> Result<RunningCommand, DriverError> {
+        let app = exec.target.app().clone();
         let mark = format!("{}{}", self.scope, Uuid::new_v4());
         let found = match exec.target {
             ExecTarget::Beside(id) => self.beside(&id)?,
@@ -143,6 +144,7 @@ impl ProcessDriver {
                 return Err(DriverError::io(format!("cannot start `{program}`"))(error));
             }
         };
+        self.tracker.command_started(app, child.id());
         let (running, ends) = pipe();
         tokio::spawn(watch(child, keyboard, outputs, ends, found, mark));
         Ok(running)

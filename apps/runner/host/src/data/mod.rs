@@ -20,8 +20,6 @@ use crate::permissions::close_to_others;
 use crate::user::User;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::Data;
-use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
@@ -246,33 +244,6 @@ impl Store {
     /// Whether an app has written something.
     pub fn holds(&self, app: &Name) -> io::Result<bool> {
         has_data(&self.of(app))
-    }
-
-    /// Below feature level 12: the differences between this machine and the log, whose apps and their data are in `known`.
-    pub fn reports<'a>(
-        &self,
-        node: onward_statemachine::NodeId,
-        known: impl Iterator<Item = (&'a Name, Option<&'a Data>)>,
-    ) -> BTreeMap<Name, DataReport> {
-        let mut id = None;
-        let mut is_ours = |data: &Data| *id.get_or_insert_with(|| self.id().ok()) == Some(data.store);
-        let reports = known.filter_map(|(app, data)| {
-            // A folder that cannot be read counts as neither: if its data were reported as gone, the app would start
-            // elsewhere without them.
-            let report = match (data, self.holds(app).ok()?) {
-                (None, true) => DataReport::Found,
-                (Some(data), false) if data.node == node && is_ours(data) => DataReport::Gone,
-                // The machine had joined as another member before, or the folder was moved.
-                (Some(data), true) if is_ours(data) => {
-                    let moved = data.node == node && data.path != self.of(app).to_string_lossy();
-                    let taken_over = data.node != node && data.waiting_since.is_some();
-                    (moved || taken_over).then_some(DataReport::Found)?
-                }
-                _ => return None,
-            };
-            Some((app.clone(), report))
-        });
-        reports.collect()
     }
 }
 

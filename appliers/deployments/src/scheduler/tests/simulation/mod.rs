@@ -77,7 +77,7 @@ impl Site {
             log: Vec::new(),
         };
         site.apply(Command::System(system::Command::RaiseFeatureLevel {
-            level: apps::SCALING_FEATURE_LEVEL,
+            level: system::FEATURE_LEVEL_MAX,
         }));
         for node in (1..=NODES).map(NodeId) {
             let offer = Offer {

@@ -1,9 +1,10 @@
 //! Copies a data directory into the files of a backup, within the app's quota.
 
-use super::{Backups, DUMP, blocking};
+use super::{DUMP, LocalCopier, blocking};
+use crate::Report;
+use crate::backups::{Writers, report, task_files};
 use crate::scratch::TempFile;
-use crate::{Link, Receipt, Report};
-use onward_runner_drivers::Handle;
+
 use onward_runner_host::incremental::{ChunkIndex, Writer};
 use onward_runner_host::snapshot;
 use onward_statemachine::deployments::apps::Name;
@@ -19,22 +20,15 @@ pub(super) struct Packed {
     pub(super) incremental: Option<(Vec<Digest>, u64)>,
 }
 
-pub(super) async fn report(link: &dyn Link, report: Report) -> Result<(), String> {
-    match link.report(report).await.map_err(|error| error.to_string())? {
-        Receipt::Refused(why) | Receipt::OverQuota(why) => Err(why),
-        _ => Ok(()),
-    }
-}
-
-impl Backups {
+impl LocalCopier {
     /// A dump is a new file each time, and usually compressed, so it is stored whole.
-    pub(super) async fn pack(
+    pub(super) async fn pack_files(
         &self,
         app: &Name,
         is_dump: bool,
-        paused: Vec<Handle>,
+        paused: Writers,
     ) -> Result<Packed, String> {
-        let directory = self.data.store.of(app);
+        let directory = self.store.of(app);
         let runtime = tokio::runtime::Handle::current();
         let freeze = {
             let (app, frozen, drivers, runtime) = (
@@ -103,7 +97,7 @@ impl Backups {
 
     /// If the previous backup is unreadable, the new one is a full backup.
     async fn previous_chunks(&self, app: &Name) -> Result<ChunkIndex, String> {
-        let TaskFiles::Incremental { index, packs } = self.task_files(app).await? else {
+        let TaskFiles::Incremental { index, packs } = task_files(&self.data, app).await? else {
             return Ok(ChunkIndex::default());
         };
         let known = match self.files.path(index).await {

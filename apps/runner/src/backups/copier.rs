@@ -1,0 +1,79 @@
+//! The I/O that [`Backups`](super::Backups) needs.
+
+use crate::failure::Failure;
+use onward_node::BoxFuture;
+use onward_runner_drivers::{Handle, InstanceId};
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::{Backup, Identity, TaskFiles, WalBatch};
+use onward_statemachine::files::Digest;
+use onward_statemachine::{Millis, Revision};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// Work whose error is shown to the app's owner.
+pub type Copying<'a, T> = BoxFuture<'a, Result<T, String>>;
+
+/// Copies data between the directories of one machine and the cluster's files.
+pub trait Copier: Send + Sync + 'static {
+    /// Runs `backup.run` beside a replica, and checks that it has written a dump.
+    fn dump<'a>(&'a self, id: &'a InstanceId, command: &'a str) -> Copying<'a, ()>;
+
+    /// Runs `backup.restore` beside a replica.
+    fn load<'a>(&'a self, id: &'a InstanceId, command: &'a str) -> BoxFuture<'a, Result<(), Failure>>;
+
+    /// The earliest time to which WAL can advance the last dump in an app's directory.
+    fn consistent_at(&self, app: &Name) -> Option<Millis>;
+
+    /// Stores an app's directory, or only its dump, while its writers are paused.
+    fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, Archive>;
+
+    /// Unpacks a backup beside the app's directory, unless an earlier attempt has, and returns its path.
+    fn unpack<'a>(&'a self, restoration: &'a Restoration) -> Copying<'a, PathBuf>;
+
+    /// Replaces the app's directory with a backup in one step, as restores do below feature level 12.
+    fn replace<'a>(&'a self, restoration: &'a Restoration) -> Copying<'a, ()>;
+
+    /// Stores the oldest files in a database's spool, if it has any.
+    fn store_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<StoredWal>>;
+
+    /// How long the oldest complete WAL file has been waiting.
+    fn wal_backlog<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Duration>;
+}
+
+/// What writes to a directory.
+#[derive(Clone, Default)]
+pub struct Writers {
+    pub replicas: Vec<Handle>,
+    /// The apps whose jobs and other commands do.
+    pub commands: BTreeSet<Name>,
+}
+
+/// A backup among the cluster's files.
+pub struct Archive {
+    /// The archive, or the index of an incremental backup.
+    pub digest: Digest,
+    pub size: u64,
+    /// The packs, which are already held, and the size of the archive.
+    pub incremental: Option<(Vec<Digest>, u64)>,
+}
+
+/// A backup to unpack.
+#[derive(Clone)]
+pub struct Restoration {
+    pub app: Name,
+    /// The revision of the request.
+    pub since: Revision,
+    pub backup: Backup,
+    pub files: TaskFiles,
+    pub is_contained: bool,
+}
+
+/// WAL files that are among the cluster's files, and still in the spool.
+pub struct StoredWal {
+    pub directory: Identity,
+    pub batch: WalBatch,
+    pub size: u64,
+    /// Deletes them from the spool when it is awaited.
+    pub delete: Copying<'static, ()>,
+}

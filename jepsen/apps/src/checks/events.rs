@@ -1,0 +1,330 @@
+//! Follows the log: checks the rows after each command, and notes what the operator has confirmed.
+
+use super::Check;
+use super::ledger::{Ledger, Replacement};
+use crate::site::State;
+use crate::writes::Writes;
+use onward_node::alarms::AppAlarm;
+use onward_statemachine::deployments::addons::{self, Upgrade, replication};
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{
+    self, BackupCommand, BackupEvent, DirectoryCommand, DirectoryEvent, Operation, Purpose, TaskFiles,
+};
+use onward_statemachine::deployments::jobs;
+use onward_statemachine::{Command, Event, teams};
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// A disk that fails this shortly before a command is applied has failed after the command's own check.
+const REQUEST_TIME: Duration = Duration::from_millis(50);
+
+fn deletes_backups(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::AppData(
+            data::Event::Directories {
+                event: DirectoryEvent::BackupDeleted { .. } | DirectoryEvent::WalExpired { .. },
+                ..
+            } | data::Event::Backups {
+                event: BackupEvent::Forgotten,
+                ..
+            }
+        )
+    )
+}
+
+impl State {
+    /// The writes in all backups, if these events delete any.
+    pub fn before_events(&self, events: &[Event]) -> Option<Writes> {
+        events.iter().any(deletes_backups).then(|| self.in_backups())
+    }
+
+    /// `request` is the command, if it is the operator's.
+    pub fn after_events(&mut self, request: Option<&Command>, events: &[Event], backed_up: Option<Writes>) {
+        if events.is_empty() {
+            return;
+        }
+        let mut changed = BTreeSet::new();
+        for event in events {
+            match event {
+                Event::AppData(event) => {
+                    changed.insert(event.app());
+                    self.follow_data(event);
+                }
+                Event::Apps(apps::Event::Removed { name }) => drop(changed.insert(name)),
+                Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
+                Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
+                Event::Jobs(jobs::Event::Ended { app, number, failure }) => {
+                    self.follow_job(app, *number, failure.is_none())
+                }
+                _ => {}
+            }
+        }
+        let gone = backed_up.map(|before| before.without(&self.in_backups()).without(&self.in_directories()));
+        if let Some(request) = request {
+            self.confirm(request, gone.as_ref());
+        }
+        for app in changed {
+            for rule in self.read(|view| data::broken_rules(view, app)) {
+                self.violate(Check::Rows, None, format!("`{app}` breaks the rule that {rule}"));
+            }
+            let ledger = self.ledger(app);
+            let lost = gone
+                .as_ref()
+                .map(|gone| ledger.current.among(gone).without(&ledger.expendable));
+            let is_replaced = ledger.is_condemned || !ledger.replacements.is_empty();
+            if let Some(lost) = lost.filter(|it| !it.is_empty() && !is_replaced) {
+                self.violate(
+                    Check::Durability,
+                    Some(app),
+                    format!("the backups of `{app}` are deleted with the last copy of writes {lost}"),
+                );
+            }
+        }
+    }
+
+    fn follow_data(&mut self, event: &data::Event) {
+        let app = event.app();
+        match event {
+            data::Event::Backups {
+                event: BackupEvent::Asked | BackupEvent::Restoring { .. } | BackupEvent::Forgotten,
+                ..
+            }
+            | data::Event::Directories {
+                event: DirectoryEvent::Acknowledged { .. } | DirectoryEvent::BackupQueued(true),
+                ..
+            } => {
+                self.ledger(app).requests += 1;
+            }
+            data::Event::Directories {
+                event: DirectoryEvent::Advanced { operation },
+                ..
+            } => {
+                if let Operation::Unpack {
+                    purpose: Purpose::Failover { .. },
+                } = **operation
+                {
+                    self.expect_restore(app);
+                }
+            }
+            data::Event::Directories {
+                event: DirectoryEvent::Committed {
+                    failover: Some(_), ..
+                },
+                ..
+            } => {
+                let alarms = self.read(|view| onward_api::app_alarms(view, app));
+                let is_deleted = self
+                    .read(|view| apps::get(view, app))
+                    .is_none_or(|it| it.deleting);
+                if !is_deleted && !alarms.iter().any(|it| matches!(it, AppAlarm::DataLost { .. })) {
+                    self.violate(
+                        Check::Durability,
+                        Some(app),
+                        format!("`{app}` has failed over without an alarm"),
+                    );
+                }
+            }
+            data::Event::Directories {
+                event: DirectoryEvent::Abandoned,
+                ..
+            } => {
+                let is_group = self
+                    .read(|view| apps::get(view, app))
+                    .is_some_and(|it| it.spec.is_group());
+                let current = self.read(|view| data::directories(view, app)).current;
+                let includes = current.map(|it| self.content_of(it.id)).unwrap_or_default();
+                let ledger = self.ledger(app);
+                ledger.failures += 1;
+                // The services of a group may have served from the data that is given up.
+                let is_consumed = ledger.replacements.pop().is_none() && is_group;
+                if is_consumed || !ledger.replacements.is_empty() {
+                    ledger.replacements.push(Replacement {
+                        includes,
+                        ..Replacement::default()
+                    });
+                }
+            }
+            _ => {}
+        }
+    }
+
+    /// An app that is created again continues with whatever data is left of its name.
+    fn follow_creation(&mut self, app: &Name) {
+        if self
+            .read(|view| apps::get(view, app))
+            .is_none_or(|it| it.created != self.cluster.log.revision)
+        {
+            return;
+        }
+        let has_data = self.read(|view| data::get(view, app)).is_some();
+        let ledger = self.ledger(app);
+        if ledger.is_condemned {
+            *ledger = Ledger {
+                excuses: ledger.excuses.clone(),
+                ..Ledger::default()
+            };
+        } else if !has_data {
+            ledger.current = Writes::default();
+        }
+    }
+
+    fn follow_deletion(&mut self, app: &Name) {
+        if self
+            .read(|view| apps::get(view, app))
+            .is_some_and(|it| it.spec.delivery.parent.is_some())
+        {
+            self.ledger(app).is_condemned = true;
+        }
+    }
+
+    fn follow_job(&mut self, app: &Name, run: jobs::Number, has_succeeded: bool) {
+        let Some((written, host, content)) = self.ledger(app).jobs.remove(&run).filter(|_| has_succeeded)
+        else {
+            return;
+        };
+        let written = Writes::from_iter(written);
+        let current = self
+            .read(|view| data::get(view, app))
+            .and_then(|data| self.host_of(data.node));
+        let is_shared = content.count() > written.count();
+        let ledger = self.ledger(app);
+        if !is_shared && !ledger.current.is_empty() && current != Some(host) {
+            let text = format!(
+                "a job of `{app}` has succeeded on host-{host}, and its writes {written} are not in the app's data"
+            );
+            self.violate(Check::Effects, Some(app), text);
+        } else if ledger.replacements.is_empty() {
+            ledger.current.add(&written);
+            ledger.acknowledged.add(&written);
+        }
+    }
+
+    fn content_of(&self, id: uuid::Uuid) -> Writes {
+        let mut directories = self
+            .hosts
+            .iter()
+            .flat_map(|host| host.volume.directories.values());
+        let found = directories.find(|it| it.marker.is_some_and(|marker| marker.identity.id == id));
+        found.map(|it| it.files.content().clone()).unwrap_or_default()
+    }
+
+    /// Notes the data that the operation in progress is to bring back.
+    fn expect_restore(&mut self, app: &Name) {
+        let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
+        let backup = backups.restoring.as_ref().and_then(|it| backups.get(it.backup?));
+        let unpacked = backup.and_then(|it| self.unpacked(it.digest, &TaskFiles::None).ok());
+        let mut includes = unpacked.map(|files| files.content().clone()).unwrap_or_default();
+        match (&row.operation, &row.replay) {
+            (
+                Some(Operation::Switch {
+                    to: Some(id),
+                    purpose: Purpose::Use,
+                }),
+                _,
+            ) => includes = self.content_of(*id),
+            (Some(Operation::Unpack { .. }), _) => {}
+            // An undo has canceled an operation.
+            _ => return,
+        }
+        let ledger = self.ledger(app);
+        let mut excludes = ledger.current.without(&includes);
+        if let Some(replay) = &row.replay {
+            let base = row
+                .chains
+                .iter()
+                .flat_map(|it| &it.bases)
+                .find(|it| it.backup == replay.backup);
+            includes.add(&ledger.content_at(base.map_or(replay.until, |it| it.from), replay.until));
+            let before = ledger.history.iter().rfind(|(at, _)| *at <= replay.until);
+            let earlier = before.map(|(_, writes)| writes.clone()).unwrap_or_default();
+            excludes = replay
+                .target
+                .map(|_| excludes.without(&includes).without(&earlier))
+                .unwrap_or_default();
+        }
+        ledger.replacements.push(Replacement {
+            includes,
+            excludes,
+            replays_wal: row.replay.is_some(),
+        });
+    }
+
+    fn expect_anything(&mut self, app: &Name) {
+        self.ledger(app).replacements.push(Replacement::default());
+    }
+
+    fn confirm(&mut self, request: &Command, gone: Option<&Writes>) {
+        match request {
+            Command::Batch(commands) => commands.iter().for_each(|command| self.confirm(command, gone)),
+            Command::AppData(data::Command::GiveUp { app }) => self.expect_anything(app),
+            Command::AppData(data::Command::Backups {
+                app,
+                command: BackupCommand::Restore { .. },
+            }) => self.expect_restore(app),
+            Command::AppData(data::Command::Directories { app, command }) => match command {
+                DirectoryCommand::Recover { .. } | DirectoryCommand::Use { .. } | DirectoryCommand::Undo => {
+                    self.expect_restore(app)
+                }
+                DirectoryCommand::Import { .. } => self.expect_anything(app),
+                DirectoryCommand::Delete { id, .. } => {
+                    let content = self.content_of(*id);
+                    let ledger = self.ledger(app);
+                    ledger.acknowledged = ledger.acknowledged.without(&content.without(&ledger.current));
+                    ledger.deleted_copies.insert(*id);
+                }
+                DirectoryCommand::DeleteBackup { .. } => self
+                    .ledger(app)
+                    .expendable
+                    .add(&gone.cloned().unwrap_or_default()),
+                _ => {}
+            },
+            Command::Apps(
+                apps::Command::Delete { name, .. } | apps::Command::DeleteLastCopy { name, .. },
+            ) => {
+                let is_forced = matches!(request, Command::Apps(apps::Command::DeleteLastCopy { .. }));
+                let kept = self.in_directories();
+                let ledger = self.ledger(name);
+                // A deletion promises that the data stays on its node.
+                let knows_all = is_forced || ledger.damaged_at.is_some_and(|at| at.elapsed() < REQUEST_TIME);
+                let unknown = if knows_all {
+                    Writes::default()
+                } else {
+                    ledger.current.without(&kept)
+                };
+                ledger.expendable = Writes::from_iter(0..u32::from(u16::MAX)).without(&unknown);
+            }
+            Command::Addons(command) => self.confirm_addon(command),
+            Command::Teams(teams::Command::Purge { name }) => {
+                for app in Vec::from_iter(self.ledgers.keys().cloned()) {
+                    self.ledger(&app).is_condemned |= self.read(|view| teams::team_of(view, &app)) == *name;
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn confirm_addon(&mut self, command: &addons::Command) {
+        let (addons::Command::Remove { id, .. }
+        | addons::Command::Upgrade {
+            id,
+            upgrade: Upgrade::UseOldData,
+            ..
+        }
+        | addons::Command::Replication {
+            id,
+            command: replication::Command::Promote { .. },
+        }) = command
+        else {
+            return;
+        };
+        let Some(service) = self.read(|view| addons::get(view, id)).and_then(|it| it.service) else {
+            return;
+        };
+        if matches!(command, addons::Command::Remove { .. }) {
+            self.ledger(&service.app).is_condemned = true;
+        } else {
+            self.expect_anything(&service.app);
+        }
+    }
+}

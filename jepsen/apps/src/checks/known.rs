@@ -1,0 +1,39 @@
+//! The faults of Onward that are known and not fixed yet (docs/reference/known-issues.md).
+//!
+//! The simulator still provokes them. A model marks the app that one has struck, and only the checks that it explains are waived
+//! for that app. `--include NAME` reports it again.
+
+use super::Check;
+use crate::site::State;
+use onward_statemachine::deployments::apps::Name;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
+pub enum KnownFault {
+    /// Nothing checks that the WAL archive is continuous
+    ArchiveGap,
+    /// A node that returns from a snapshot of its disk serves its older data
+    RevertedNode,
+    /// A verification that lacks disk space counts as failed
+    VerificationWithoutSpace,
+    /// A replicated database needs commands on its nodes to recover
+    MemberRecovery,
+}
+
+impl KnownFault {
+    pub fn explains(self, check: Check) -> bool {
+        match self {
+            KnownFault::ArchiveGap => check == Check::Recovery,
+            KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Recovery | Check::Effects),
+            KnownFault::VerificationWithoutSpace => check == Check::Backups,
+            KnownFault::MemberRecovery => check == Check::Progress,
+        }
+    }
+}
+
+impl State {
+    pub fn excuse(&mut self, app: &Name, known: KnownFault) {
+        if self.excluded.contains(&known) && self.ledger(app).excuses.insert(known) {
+            self.note(|| format!("the known fault {known:?} has struck `{app}`"));
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! Deploys, stops and deletes apps and teams.
+
+use super::{Call, Done};
+use crate::workloads::{self, BRANCH, SERVICES, TEAM, Workload};
+use onward_statemachine::Command;
+use onward_statemachine::deployments::apps::{self, Name, Spec};
+use onward_statemachine::deployments::{addons, instances, jobs};
+use onward_statemachine::teams::{self, Object, Owned};
+
+async fn set(call: &Call, name: &Name, spec: Spec) -> Done {
+    call.api
+        .propose(Command::Apps(apps::Command::Set {
+            name: name.clone(),
+            spec: Box::new(spec),
+            expect: None,
+        }))
+        .await
+}
+
+async fn change(call: &Call, name: &Name, edit: impl FnOnce(&mut Spec)) -> Done {
+    let mut spec = call.site.read(|view| apps::get(view, name))?.spec;
+    edit(&mut spec);
+    set(call, name, spec).await
+}
+
+async fn release(call: &Call, is_broken: bool) -> Done {
+    let workload = call.workload()?;
+    for (name, spec) in workload.declarations() {
+        if call.site.read(|view| apps::get(view, &name)).is_none() {
+            set(call, &name, spec).await?;
+        }
+    }
+    match workload {
+        Workload::Preview => {
+            let preview = apps::Command::Preview {
+                name: Workload::Wiki.app(),
+                branch: BRANCH.to_owned(),
+            };
+            call.api.propose(Command::Apps(preview)).await?;
+        }
+        Workload::Blog => {
+            let service = Name(format!("blog-{}", SERVICES[1]));
+            change(call, &service, |spec| workloads::set_broken(spec, is_broken)).await?;
+        }
+        _ => {
+            change(call, &workload.app(), |spec| {
+                workloads::set_broken(spec, is_broken)
+            })
+            .await?
+        }
+    }
+    call.api
+        .propose(Command::Instances(instances::Command::Deploy {
+            app: workload.app(),
+            reference: None,
+        }))
+        .await
+}
+
+/// Creates the app if it does not exist.
+pub async fn deploy(call: &Call) -> Done {
+    release(call, false).await
+}
+
+pub async fn deploy_broken(call: &Call) -> Done {
+    release(call, true).await
+}
+
+pub async fn roll_back(call: &Call) -> Done {
+    call.api
+        .propose(Command::Instances(instances::Command::Rollback {
+            app: call.workload()?.app(),
+            release: None,
+        }))
+        .await
+}
+
+pub async fn scale(call: &Call) -> Done {
+    let replicas = call.pick(1..=3)?;
+    change(call, &call.owner()?, |spec| spec.replicas = replicas).await
+}
+
+pub async fn stop(call: &Call) -> Done {
+    call.api.post(&format!("apps/{}/stop", call.owner()?)).await
+}
+
+pub async fn start(call: &Call) -> Done {
+    call.api.post(&format!("apps/{}/start", call.owner()?)).await
+}
+
+async fn start_job(call: &Call, job: &str) -> Done {
+    call.api
+        .propose(Command::Jobs(jobs::Command::Start {
+            app: call.owner()?,
+            job: job.to_owned(),
+            due: None,
+        }))
+        .await
+}
+
+pub async fn run_job(call: &Call) -> Done {
+    start_job(call, "import").await
+}
+
+/// Runs a job whose selector matches only one agent.
+pub async fn run_batch_job(call: &Call) -> Done {
+    start_job(call, "report").await
+}
+
+/// Also schedules backups.
+pub async fn enable_failover(call: &Call) -> Done {
+    let every_s = call.pick([20, 3600]);
+    let enable = |spec: &mut Spec| {
+        spec.backup.failover = true;
+        spec.backup.every_s = every_s;
+    };
+    change(call, &call.owner()?, enable).await
+}
+
+pub async fn delete(call: &Call) -> Done {
+    call.api.delete(&format!("apps/{}", call.workload()?.app())).await
+}
+
+/// Also removes the app's add-on.
+pub async fn delete_last_copy(call: &Call) -> Done {
+    call.api
+        .delete(&format!("apps/{}?last_copy=true", call.workload()?.app()))
+        .await?;
+    let id = Some(workloads::database()).filter(|_| call.workload() == Some(Workload::Shop))?;
+    call.api
+        .propose(Command::Addons(addons::Command::Remove { id, abandon: false }))
+        .await
+}
+
+pub async fn create_team(call: &Call) -> Done {
+    let create = teams::Command::Set {
+        name: TEAM.to_owned(),
+        quota: teams::Quota::default(),
+        expect: None,
+    };
+    call.api.propose(Command::Teams(create)).await?;
+    let objects = [Workload::Notes, Workload::Shop]
+        .map(|it| Object::new(Owned::App, it.name()))
+        .into();
+    call.api
+        .propose(Command::Teams(teams::Command::Assign {
+            team: TEAM.to_owned(),
+            objects,
+        }))
+        .await
+}
+
+pub async fn suspend_team(call: &Call) -> Done {
+    call.api
+        .propose(Command::Teams(teams::Command::Suspend {
+            name: TEAM.to_owned(),
+        }))
+        .await
+}
+
+pub async fn resume_team(call: &Call) -> Done {
+    call.api.delete(&format!("teams/{TEAM}/suspension")).await
+}
+
+pub async fn purge_team(call: &Call) -> Done {
+    call.api.post(&format!("teams/{TEAM}/purge")).await
+}

@@ -1,0 +1,308 @@
+//! The outcomes of the PostgreSQL hook (appliers/deployments/hooks/postgres).
+
+use super::patroni::{self, Member};
+use super::{Cluster, Server, Upgrade};
+use crate::checks::known::KnownFault;
+use crate::host::processes::Process;
+use crate::host::volume::{Dump, Files};
+use crate::host::{Daemon, Trouble};
+use crate::site::State;
+use crate::writes::Writes;
+use onward_node::{AppCommand, CallError, CommandEvent, Input, RunningCommand, Within};
+use onward_runner_drivers::InstanceId;
+use onward_runner_host::pipe::pipe;
+use onward_statemachine::Revision;
+use onward_statemachine::deployments::addons;
+use onward_statemachine::deployments::apps::{EnvValue, Spec};
+use onward_statemachine::deployments::data::TaskFiles;
+use onward_statemachine::files::Digest;
+use std::collections::BTreeMap;
+
+const VERSION: &str = "17";
+const UNVERIFIED: &str = "this directory may lack commits that a former member has";
+
+/// What a server gets in its environment.
+struct Settings<'a> {
+    version: &'a str,
+    group: Option<Revision>,
+    seeds: bool,
+    unverified_groups: &'a str,
+}
+
+impl Files {
+    /// `serve` of a member, until Patroni starts.
+    fn join_group(&mut self, settings: &Settings<'_>) -> Result<(), String> {
+        if self.group != settings.group {
+            if let Some(cluster) = &mut self.postgres {
+                if !settings.seeds {
+                    return Err(UNVERIFIED.to_owned());
+                }
+                cluster.is_standby = false;
+            }
+            self.group = settings.group;
+        }
+        self.archive(usize::MAX);
+        Ok(())
+    }
+
+    /// `serve` of a single server.
+    fn open(&mut self, settings: &Settings<'_>) -> Result<(), String> {
+        let is_unverified = |range: &str| {
+            let bounds = range
+                .split_once('-')
+                .and_then(|(after, before)| after.parse().ok().zip(before.parse().ok()));
+            bounds
+                .zip(self.group)
+                .is_some_and(|((after, before), formed): ((u64, u64), _)| {
+                    after < formed.0 && formed.0 < before
+                })
+        };
+        if settings.unverified_groups.split(' ').any(is_unverified) {
+            return Err(UNVERIFIED.to_owned());
+        }
+        self.revert_upgrade();
+        if self.postgres.is_none() && self.is_initialized {
+            return Err("the directory has no data".to_owned());
+        }
+        if let (None, Some(Dump::Physical(base))) = (&self.postgres, &self.dump) {
+            let mut cluster = base.clone();
+            if let Some(recovery) = &self.recovery {
+                cluster.replay(recovery)?;
+                cluster.open.timeline += 1;
+            }
+            self.postgres = Some(cluster);
+            self.recovery = None;
+        }
+        self.group = None;
+        let cluster = self
+            .postgres
+            .get_or_insert_with(|| Cluster::new(settings.version, Writes::default()));
+        cluster.is_standby = false;
+        if let Some(upgrade) = self.upgrade.as_ref().filter(|it| it.to == settings.version) {
+            let converted = Cluster::new(&upgrade.to, cluster.writes.clone());
+            let new = if upgrade.uses_old_data {
+                self.former_version.take()
+            } else {
+                Some(converted)
+            };
+            self.former_version = std::mem::replace(&mut self.postgres, new);
+            self.spool.clear();
+        }
+        Ok(())
+    }
+
+    fn revert_upgrade(&mut self) {
+        if let Some(upgrade) = &self.upgrade
+            && self
+                .former_version
+                .as_ref()
+                .is_some_and(|it| it.version == upgrade.from)
+        {
+            std::mem::swap(&mut self.postgres, &mut self.former_version);
+            self.former_version.take_if(|_| !upgrade.uses_old_data);
+        }
+    }
+
+    fn begin_upgrade(&mut self, to: &str, uses_old_data: bool) -> Result<(), String> {
+        let from = self
+            .postgres
+            .as_ref()
+            .ok_or("the server has no data")?
+            .version
+            .clone();
+        if self.former_version.as_ref().map(|it| it.version.as_str()) != uses_old_data.then_some(to) {
+            return Err("the data of another version is kept, or none".to_owned());
+        }
+        self.upgrade = Some(Upgrade {
+            from,
+            to: to.to_owned(),
+            uses_old_data,
+        });
+        Ok(())
+    }
+}
+
+impl State {
+    pub fn start_database(
+        &mut self,
+        daemon: &Daemon,
+        (id, spec): (&InstanceId, &Spec),
+        variables: &BTreeMap<String, String>,
+        process: &mut Process,
+    ) {
+        let addon =
+            self.read(|view| addons::served_by(view, &id.app)?.map_or(Ok(None), |id| addons::get(view, &id)));
+        let Some(service) = addon.and_then(|addon| addon.service) else {
+            return process.exit("the add-on is gone");
+        };
+        let settings = Settings {
+            version: match spec.env.get("ADDON_VERSION") {
+                Some(EnvValue::Plain(version)) => version,
+                _ => VERSION,
+            },
+            group: variables
+                .get("ADDON_GROUP")
+                .map(|it| Revision(it.parse().expect("a revision"))),
+            seeds: variables.contains_key("ADDON_SEEDS"),
+            unverified_groups: variables
+                .get("ADDON_UNVERIFIED_GROUPS")
+                .map_or("", String::as_str),
+        };
+        let is_outdated = self.hosts[daemon.host].is_outdated;
+        let directory = self.make_directory(daemon.host, &id.app.0);
+        let started = match settings.group {
+            Some(_) if is_outdated => Err("this node cannot run a member".to_owned()),
+            Some(_) => directory.files.join_group(&settings),
+            None => directory.files.open(&settings),
+        };
+        if let Err(reason) = started {
+            if reason == UNVERIFIED {
+                self.excuse(&service.app, KnownFault::MemberRecovery);
+            }
+            return process.exit(&reason);
+        }
+        directory.files.is_initialized = true;
+        process.data = Some((service.app, directory.inode));
+        process.postgres = Some(Server {
+            archives: spec.env.contains_key("ADDON_ARCHIVE") && !is_outdated,
+            member: settings.group.map(|formed| Member::new(formed, settings.seeds)),
+        });
+        if settings.group.is_some() {
+            tokio::spawn(patroni::run(daemon.site.clone(), daemon.host, id.clone()));
+        }
+    }
+
+    /// The server that a hook in this replica connects to.
+    fn primary_for(&mut self, host: usize, id: &InstanceId) -> Result<(usize, InstanceId), String> {
+        let server = self.server(host, id).ok_or("the server is not running")?;
+        if server.is_primary() {
+            return Ok((host, id.clone()));
+        }
+        self.reachable_primary(host, id)
+            .ok_or_else(|| "the database has no primary".to_owned())
+    }
+
+    pub fn dump_database(&mut self, host: usize, id: &InstanceId) -> Result<(), String> {
+        let (source, primary) = self.primary_for(host, id)?;
+        self.switch_segment(source, &primary);
+        let base = self
+            .cluster_of(source, &primary)
+            .ok_or("the server has no data")?
+            .base();
+        self.switch_segment(source, &primary);
+        let consistent_at = self
+            .server(host, id)
+            .is_some_and(|it| it.archives)
+            .then(|| self.now());
+        let files = self.files_of(host, id)?;
+        files.dump = Some(Dump::Physical(base));
+        files.consistent_at = consistent_at.or(files.consistent_at);
+        Ok(())
+    }
+
+    /// Returns the hook's output.
+    fn run_hook(
+        &mut self,
+        host: usize,
+        id: &InstanceId,
+        words: &[&str],
+        input: &[u8],
+    ) -> Result<String, String> {
+        match words {
+            ["./hook", "version"] => {
+                return Ok(self
+                    .cluster_of(host, id)
+                    .ok_or("the server has no data")?
+                    .version
+                    .clone());
+            }
+            ["./hook", "ensure"] => {
+                let (source, primary) = self.primary_for(host, id)?;
+                self.files_of(host, id)?.upgrade = None;
+                self.switch_segment(source, &primary);
+                return Ok("DATABASE_URL=postgresql:".to_owned());
+            }
+            ["./hook", "probe", _] => drop(self.primary_for(host, id)?),
+            ["./hook", "check-accepted"] => return Err("the members have not elected a primary".to_owned()),
+            ["./hook", "verify"] => {
+                if self.hosts[host].has(Trouble::DiskFull) {
+                    self.excuse(&id.app, KnownFault::VerificationWithoutSpace);
+                    return Err("no space left on device".to_owned());
+                }
+                self.unpacked(
+                    Digest(input.try_into().expect("the input is a digest")),
+                    &TaskFiles::None,
+                )?;
+            }
+            ["./hook", "upgrade", version, method] => {
+                self.files_of(host, id)?
+                    .begin_upgrade(version, *method == "old-data")?;
+                self.switch_segment(host, id);
+                self.files_of(host, id)?.archive(usize::MAX);
+            }
+            // The import of an empty dump.
+            ["/bin/sh", ..] => {
+                let (source, primary) = self.primary_for(host, id)?;
+                self.cluster_of(source, &primary)
+                    .ok_or("the server has no data")?
+                    .writes = Writes::default();
+                self.stream(source, &primary);
+            }
+            ["./hook", "check" | "check-replicas", ..] | ["env", ..] => {}
+            _ => unreachable!("the hook has no model of {words:?}"),
+        }
+        Ok(String::new())
+    }
+}
+
+/// Runs the hook beside a server.
+pub fn start(daemon: Daemon, command: AppCommand) -> Result<RunningCommand, CallError> {
+    let Within::Instance {
+        release,
+        ordinal,
+        created,
+    } = command.within
+    else {
+        unreachable!("hooks run in replicas")
+    };
+    let id = InstanceId {
+        app: command.app,
+        release,
+        ordinal,
+        created,
+    };
+    daemon
+        .site
+        .lock()
+        .files_of(daemon.host, &id)
+        .map_err(CallError::Permanent)?;
+    let (running, mut ends) = pipe();
+    tokio::spawn(async move {
+        let mut input = Vec::new();
+        while let Some(Input::Bytes(bytes)) = ends.input.recv().await {
+            input.extend(bytes);
+        }
+        daemon.work(10..=500).await.ok()?;
+        let result = {
+            let mut state = daemon.site.lock();
+            // A command ends with its client, and with the replica that it runs beside.
+            if ends.events.is_closed()
+                || !state.is_connected(daemon.host)
+                || state.files_of(daemon.host, &id).is_err()
+            {
+                return None;
+            }
+            let words = Vec::from_iter(command.words.iter().map(String::as_str));
+            let result = state.run_hook(daemon.host, &id, &words, &input);
+            state.note(|| format!("hook in {id}: {:.40} => {result:?}", words.join(" ")));
+            result
+        };
+        let (output, status) = match result {
+            Ok(text) => (CommandEvent::Output(text.into_bytes()), 0),
+            Err(text) => (CommandEvent::Errors(text.into_bytes()), 1),
+        };
+        ends.events.send(output).await.ok()?;
+        ends.events.send(CommandEvent::Ended(status)).await.ok()
+    });
+    Ok(running)
+}

@@ -1,0 +1,247 @@
+//! A model of PostgreSQL: its data is a set of writes, and its WAL a chain of segments with those writes.
+
+pub mod hook;
+pub mod patroni;
+
+use crate::host::Trouble;
+use crate::host::volume::Files;
+use crate::site::State;
+use crate::writes::Writes;
+use onward_runner_drivers::InstanceId;
+use onward_statemachine::Millis;
+use onward_statemachine::deployments::addons::replication;
+use onward_statemachine::deployments::apps::Name;
+use patroni::{Member, Role};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// `archive_timeout`.
+const SEGMENT_MS: u64 = 8_000;
+
+/// The files in a spool or in a recovery by name, each with the time up to which it completes the archive.
+pub type Spool = BTreeMap<SegmentName, (Arc<Segment>, Millis)>;
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SegmentName {
+    timeline: u32,
+    number: u32,
+}
+
+pub struct Segment {
+    pub name: SegmentName,
+    previous: Option<Arc<Segment>>,
+    pub commits: Vec<(u32, Millis)>,
+    is_archived: AtomicBool,
+}
+
+/// A data directory of PostgreSQL.
+#[derive(Clone)]
+pub struct Cluster {
+    pub writes: Writes,
+    version: String,
+    /// The segment that is being written, and its commits.
+    open: SegmentName,
+    commits: Vec<(u32, Millis)>,
+    last: Option<Arc<Segment>>,
+    /// The number of the oldest segment that this directory has had.
+    first_number: u32,
+    /// The complete segments that have yet to be spooled.
+    ready: VecDeque<(Arc<Segment>, Millis)>,
+    is_standby: bool,
+}
+
+/// The WAL that a restore has put beside its backup.
+#[derive(Clone)]
+pub struct Recovery {
+    pub target: Option<Millis>,
+    pub wal: Spool,
+}
+
+/// A major upgrade that has not ended. The app is locked out meanwhile.
+#[derive(Clone)]
+pub struct Upgrade {
+    from: String,
+    to: String,
+    uses_old_data: bool,
+}
+
+/// A running server.
+pub struct Server {
+    archives: bool,
+    pub member: Option<Member>,
+}
+
+impl Server {
+    pub fn is_listening(&self) -> bool {
+        self.member.as_ref().is_none_or(|it| it.role != Role::Stopped)
+    }
+
+    fn is_primary(&self) -> bool {
+        self.member.as_ref().is_none_or(|it| it.role == Role::Primary)
+    }
+}
+
+impl Segment {
+    pub fn set_archived(&self) {
+        self.is_archived.store(true, Ordering::Relaxed);
+    }
+}
+
+impl Cluster {
+    fn new(version: &str, writes: Writes) -> Self {
+        Cluster {
+            writes,
+            version: version.to_owned(),
+            open: SegmentName::default(),
+            commits: Vec::new(),
+            last: None,
+            first_number: 0,
+            ready: VecDeque::new(),
+            is_standby: false,
+        }
+    }
+
+    fn position(&self) -> (u32, usize) {
+        (self.open.number, self.commits.len())
+    }
+
+    /// `pg_switch_wal`.
+    fn switch(&mut self, now: Millis, archives: bool) {
+        let commits = std::mem::take(&mut self.commits);
+        let segment = Arc::new(Segment {
+            name: self.open,
+            previous: self.last.take(),
+            commits,
+            is_archived: AtomicBool::new(!archives),
+        });
+        self.ready.extend(archives.then(|| (Arc::clone(&segment), now)));
+        self.last = Some(segment);
+        self.open.number += 1;
+    }
+
+    /// What `pg_basebackup` copies.
+    fn base(&self) -> Cluster {
+        Cluster {
+            ready: VecDeque::new(),
+            first_number: self.open.number,
+            ..self.clone()
+        }
+    }
+
+    /// Follows the newest timeline that continues this data, as far as the target.
+    pub fn replay(&mut self, Recovery { target, wal }: &Recovery) -> Result<(), String> {
+        let first = self.open;
+        let mut replayed = None;
+        loop {
+            let previous = self.last.as_ref().map(Arc::as_ptr);
+            let continues = |it: &&Arc<Segment>| {
+                it.name.number == self.open.number && it.previous.as_ref().map(Arc::as_ptr) == previous
+            };
+            let Some(segment) = wal.values().map(|(it, _)| it).rfind(continues).cloned() else {
+                break;
+            };
+            self.open.timeline = segment.name.timeline;
+            for &(write, at) in &segment.commits {
+                if target.is_some_and(|target| at > target) {
+                    return Ok(());
+                }
+                self.writes.insert(write);
+            }
+            replayed = Some(segment.name);
+            self.last = Some(segment);
+            self.open.number += 1;
+        }
+        match wal.keys().next_back() {
+            Some(&last) if last > first && Some(last) != replayed => {
+                Err("the archived log has a gap".to_owned())
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Files {
+    /// Moves complete segments into the spool.
+    pub fn archive(&mut self, count: usize) {
+        if let Some(cluster) = self.postgres.as_mut().filter(|it| !it.is_standby) {
+            let ready = cluster.ready.drain(..count.min(cluster.ready.len()));
+            self.spool.extend(ready.map(|file| (file.0.name, file)));
+        }
+    }
+}
+
+impl State {
+    fn server(&mut self, host: usize, id: &InstanceId) -> Option<&mut Server> {
+        self.hosts[host]
+            .processes
+            .get_mut(id)
+            .filter(|it| it.is_running())?
+            .postgres
+            .as_mut()
+    }
+
+    fn cluster_of(&mut self, host: usize, id: &InstanceId) -> Option<&mut Cluster> {
+        self.files_of(host, id).ok()?.postgres.as_mut()
+    }
+
+    /// Completes the primary's segment.
+    pub fn switch_segment(&mut self, host: usize, id: &InstanceId) {
+        let now = self.now();
+        let Some(archives) = self
+            .server(host, id)
+            .filter(|it| it.is_primary())
+            .map(|it| it.archives)
+        else {
+            return;
+        };
+        if let Some(cluster) = self.cluster_of(host, id) {
+            cluster.switch(now, archives);
+            self.stream(host, id);
+        }
+    }
+
+    /// One tick of a server's background processes.
+    pub fn run_database(&mut self, host: usize, id: &InstanceId) {
+        let now = self.now();
+        if self.hosts[host].has(Trouble::DiskFull) {
+            return;
+        }
+        let oldest = self
+            .cluster_of(host, id)
+            .and_then(|it| it.commits.first().copied());
+        if oldest.is_some_and(|(_, at)| now.since(at) > SEGMENT_MS) {
+            self.switch_segment(host, id);
+        }
+        if let Ok(files) = self.files_of(host, id) {
+            files.archive(1);
+        }
+    }
+
+    /// A client's transaction. It is acknowledged once the synchronous standbys have it.
+    pub fn commit(&mut self, host: usize, id: &InstanceId, owner: &Name) {
+        let Some(server) = self.server(host, id).filter(|it| it.is_primary()) else {
+            return;
+        };
+        let formed = server.member.as_ref().map(|it| it.formed);
+        let group = self
+            .read(|view| replication::working_group(view, owner))
+            .map(|(_, group)| group);
+        // Once a group has ended, no route leads to its members.
+        let is_current = formed.is_none_or(|formed| group.is_some_and(|it| it.formed == formed));
+        let is_locked = self.files_of(host, id).is_ok_and(|files| files.upgrade.is_some());
+        if !is_current || is_locked || self.hosts[host].has(Trouble::DiskFull) {
+            return;
+        }
+        let (write, now) = (self.new_write(), self.now());
+        let Some(cluster) = self.cluster_of(host, id) else {
+            return;
+        };
+        cluster.writes.insert(write);
+        cluster.commits.push((write, now));
+        let content = cluster.writes.clone();
+        if self.stream(host, id) {
+            self.acknowledge(owner, host, write, &content);
+        }
+    }
+}
