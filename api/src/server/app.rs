@@ -245,8 +245,10 @@ pub(crate) struct Rules {
     /// Those that depend on the settings of this node.
     pub(crate) local: fn(&App, &[Command]) -> Result<(), Problem>,
     /// Those that ask other nodes.
-    pub(crate) remote: for<'a> fn(&'a App, &'a [Command]) -> onward_node::BoxFuture<'a, Result<(), Problem>>,
+    pub(crate) remote: for<'a> fn(&'a App, &'a [Command]) -> Checking<'a>,
 }
+
+type Checking<'a> = onward_node::BoxFuture<'a, Result<(), Problem>>;
 
 fn parts(command: &Command) -> &[Command] {
     match command {

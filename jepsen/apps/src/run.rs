@@ -65,7 +65,7 @@ pub fn run(plan: &Plan, excluded: &BTreeSet<KnownFault>, is_traced: bool) -> Out
     let site = runtime.block_on(async { Site::new(plan.seed, excluded.clone(), is_traced) });
     // The panic is reported below.
     let _ = catch_unwind(AssertUnwindSafe(|| {
-        LocalSet::new().block_on(&runtime, operate(&site, plan))
+        LocalSet::new().block_on(&runtime, operate(&site, plan));
     }));
     drop(runtime);
     let panic = PANIC.take().flatten().map(|text| Violation {

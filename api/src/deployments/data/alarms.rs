@@ -53,7 +53,7 @@ pub(crate) fn critical(
             absence: row.absence,
             is_drill: recovery::is_drill(view)?,
         });
-    } else if let Some(problem) = row.problem() {
+    } else if let Some(problem) = row.shown_problem() {
         alarms.push(AppAlarm::DirectoryUnusable { app, node, problem });
     } else if row.emptied.is_some_and(|it| it.is_requested) {
         alarms.push(AppAlarm::StartedWithoutData { app });

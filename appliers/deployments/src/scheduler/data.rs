@@ -172,6 +172,13 @@ impl Step<'_, '_> {
                 "no node can run the app; check its node selector and resources with `onward app get`"
                     .to_owned(),
             ),
+            Some(node) if self.planner.can_choose_node => Some(
+                DirectoryCommand::ChooseNode {
+                    since: restoring.since,
+                    node,
+                }
+                .on(self.name),
+            ),
             node => {
                 let backup = restoring.backup;
                 Some(BackupCommand::Restore { backup, node }.on(self.name))

@@ -106,6 +106,7 @@ pub(super) struct Planner<'a> {
     pub(super) can_batch: bool,
     /// Whether the cluster is at [`data::DIRECTORIES_FEATURE_LEVEL`].
     pub(super) can_revert: bool,
+    pub(super) can_choose_node: bool,
     /// The nodes whose data is being moved or restored.
     pub(super) evacuating: BTreeSet<NodeId>,
     /// How many more replicas may be launched. Limiting the replicas that start keeps each report and each update of an agent to
@@ -378,6 +379,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
         observed,
         can_batch: desired.feature_level >= SCALING_FEATURE_LEVEL,
         can_revert: desired.feature_level >= data::DIRECTORIES_FEATURE_LEVEL,
+        can_choose_node: desired.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL,
         evacuating: due
             .iter()
             .map(|(_, app)| app)
@@ -404,7 +406,7 @@ fn forget(name: &Name, app: &App) -> Command {
     if app.has_job_history {
         commands.push(Command::Jobs(jobs::Command::Forget { app: name.clone() }));
     }
-    if app.backups != data::Backups::default() {
+    if app.backups != data::Backups::default() || !app.directories.chains.is_empty() {
         commands.push(Command::AppData(data::Command::Backups {
             app: name.clone(),
             command: data::BackupCommand::Forget,

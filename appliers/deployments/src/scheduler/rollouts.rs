@@ -8,7 +8,7 @@ use crate::state::{App, Demand};
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{
-    Command, Kind, Launch, Rollout, RolloutNumber, State, Step,
+    Command, Fence, Kind, Launch, Rollout, RolloutNumber, State, Step,
 };
 use onward_statemachine::{Command as AnyCommand, NodeId};
 
@@ -58,11 +58,30 @@ pub(super) fn plan(
         Some(node) => {
             let is_stuck = builders::is_stuck(planner.placer.nodes, app, node)
                 && builders::choose(&planner.placer, app, node).is_some();
-            // The app's data has appeared on another node since the rollout was assigned.
-            let is_misplaced = matches!(rollout.step, Step::Starting | Step::Checking | Step::Switching)
-                && app.home().is_some_and(|home| home != node);
+            let has_replica = matches!(rollout.step, Step::Starting | Step::Checking | Step::Switching);
+            // The app's data may have appeared on another node since the rollout was assigned.
+            let is_misplaced = has_replica && app.home().is_some_and(|home| home != node);
+            let has_ended = |id| has_replica && app.serving.ended.contains(&id);
             if !planner.observed.in_contact(node) || is_stuck || is_misplaced {
                 progress.assign(planner, 1);
+            } else if rollout.release.zip(rollout.instance).is_some_and(has_ended) {
+                // A recovery of the cluster ends all replicas, and the node may be back before it counts as lost.
+                let fence = Fence {
+                    app: name.clone(),
+                    rollout: number,
+                    step: rollout.step,
+                    attempt: rollout.attempt,
+                    node,
+                };
+                let reason = "its replica has ended".to_owned();
+                planner.push_instances(
+                    name,
+                    Command::Fail {
+                        fence,
+                        reason,
+                        permanent: false,
+                    },
+                );
             }
         }
         None if planner.observed.now < rollout.next_attempt_at => planner.wake(rollout.next_attempt_at),

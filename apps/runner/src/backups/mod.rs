@@ -113,6 +113,8 @@ impl Backups {
             }
             None => self.pack_while_paused(app, is_dump).await?,
         };
+        // A backup of a directory that was lost meanwhile would become the default for restores.
+        self.data.verify(app).await?;
         let base = self
             .copier
             .consistent_at(app)

@@ -67,21 +67,14 @@ impl AppData {
             DataLocation::OtherNode => None,
         });
         let mut store = None;
-        let mut is_own = |data: &Data| *store.get_or_insert_with(|| self.disk.id().ok()) == Some(data.store);
         let changes = recorded.filter_map(|(app, data)| {
             // An unreadable directory counts as neither. If its data were reported as gone, the app would start without it.
-            let change = match (data, self.disk.holds(app).ok()?) {
-                (None, true) => DataReport::Found,
-                (Some(data), false) if data.node == self.node && is_own(data) => DataReport::Gone,
-                // The machine had joined as another member before, or the directory was moved.
-                (Some(data), true) if is_own(data) => {
-                    let is_moved = data.node == self.node && data.path != self.disk.of(app).to_string_lossy();
-                    let is_taken_over = data.node != self.node && data.waiting_since.is_some();
-                    (is_moved || is_taken_over).then_some(DataReport::Found)?
-                }
-                _ => return None,
-            };
-            Some((app.clone(), change))
+            let holds = self.disk.holds(app).ok()?;
+            let store = data.and_then(|_| *store.get_or_insert_with(|| self.disk.id().ok()));
+            Some((
+                app.clone(),
+                change(data, (self.node, store, &self.disk.of(app)), holds)?,
+            ))
         });
         changes.collect()
     }
@@ -252,5 +245,58 @@ impl AppData {
                 data.path
             )
         })
+    }
+}
+
+/// What a node with this store and this path reports, if its directory `holds` data or not.
+fn change(
+    recorded: Option<&Data>,
+    (node, store, path): (NodeId, Option<Uuid>, &Path),
+    holds: bool,
+) -> Option<DataReport> {
+    let Some(data) = recorded else {
+        return holds.then_some(DataReport::Found);
+    };
+    if store != Some(data.store) {
+        return None;
+    }
+    match (holds, data.node == node) {
+        (false, is_home) => is_home.then_some(DataReport::Gone),
+        // The directory was moved.
+        (true, true) => (data.path != path.to_string_lossy()).then_some(DataReport::Found),
+        // The machine had joined as another member before.
+        (true, false) => data.waiting_since.map(|_| DataReport::Found),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_statemachine::{Millis, Revision};
+
+    #[test]
+    fn reports_what_the_log_does_not_know() {
+        let store = Uuid::from_u128(1);
+        let on = |node| (NodeId(node), Some(store), Path::new("/apps/notes"));
+        assert_eq!(change(None, on(1), false), None);
+        assert_eq!(change(None, on(1), true), Some(DataReport::Found));
+
+        let mut data = Data {
+            store,
+            node: NodeId(1),
+            path: "/apps/notes".to_owned(),
+            waiting_since: None,
+            modified: Revision(1),
+        };
+        assert_eq!(change(Some(&data), on(1), true), None);
+        assert_eq!(change(Some(&data), on(1), false), Some(DataReport::Gone));
+        // The machine has joined again as node 4, and takes over once node 1 is missed.
+        assert_eq!(change(Some(&data), on(4), true), None);
+        data.waiting_since = Some(Millis(1));
+        assert_eq!(change(Some(&data), on(4), true), Some(DataReport::Found));
+
+        data.store = Uuid::from_u128(2);
+        assert_eq!(change(Some(&data), on(4), true), None);
+        assert_eq!(change(Some(&data), on(1), false), None);
     }
 }

@@ -126,15 +126,15 @@ impl DataUsage {
     }
 }
 
-type Inspect<T> = fn(Vec<LocalDirectory>) -> BTreeMap<Uuid, T>;
+type Inspect<T> = fn(&[LocalDirectory]) -> BTreeMap<Uuid, T>;
 
-fn measure_all(directories: Vec<LocalDirectory>) -> BTreeMap<Uuid, Usage> {
+fn measure_all(directories: &[LocalDirectory]) -> BTreeMap<Uuid, Usage> {
     let deadline = Instant::now() + MEASURE_TIME;
     let usage = |it: &LocalDirectory| Some((it.identity()?.id, measure(&it.path, deadline)?));
     directories.iter().filter_map(usage).collect()
 }
 
-fn list(directories: Vec<LocalDirectory>) -> BTreeMap<Uuid, bool> {
+fn list(directories: &[LocalDirectory]) -> BTreeMap<Uuid, bool> {
     directories
         .iter()
         .filter_map(|it| Some((it.identity()?.id, it.is_empty)))
@@ -146,7 +146,7 @@ async fn locally<T: Send + 'static>(
     inspect: Inspect<T>,
     app: Name,
 ) -> io::Result<BTreeMap<Uuid, T>> {
-    Ok(tokio::task::spawn_blocking(move || inspect(store.directories(&app).unwrap_or_default())).await?)
+    Ok(tokio::task::spawn_blocking(move || inspect(&store.directories(&app).unwrap_or_default())).await?)
 }
 
 fn service<T: Serialize + Send + Sync + 'static>(store: &Store, inspect: Inspect<T>) -> Serve {

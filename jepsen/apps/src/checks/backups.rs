@@ -89,7 +89,7 @@ impl State {
         let expected = self
             .ledgers
             .get(app)
-            .map(|it| it.content_at(from, target))
+            .and_then(|it| it.content_at(from, target))
             .unwrap_or_default();
         let missing: Writes = expected.without(&cluster.writes);
         if !missing.is_empty() {

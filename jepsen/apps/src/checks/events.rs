@@ -2,9 +2,11 @@
 
 use super::Check;
 use super::ledger::{Ledger, Replacement};
+use crate::host::volume::Directory;
 use crate::site::State;
 use crate::writes::Writes;
 use onward_node::alarms::AppAlarm;
+use onward_runner_host::data::Content;
 use onward_statemachine::deployments::addons::{self, Upgrade, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
@@ -55,7 +57,7 @@ impl State {
                 Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
                 Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
                 Event::Jobs(jobs::Event::Ended { app, number, failure }) => {
-                    self.follow_job(app, *number, failure.is_none())
+                    self.follow_job(app, *number, failure.is_none());
                 }
                 _ => {}
             }
@@ -104,20 +106,22 @@ impl State {
                     purpose: Purpose::Failover { .. },
                 } = **operation
                 {
+                    self.ledger(app).is_failing_over = true;
                     self.expect_restore(app);
                 }
             }
             data::Event::Directories {
-                event: DirectoryEvent::Committed {
-                    failover: Some(_), ..
-                },
+                event: DirectoryEvent::Committed { .. },
                 ..
             } => {
+                self.ledger(app)
+                    .replacements
+                    .iter_mut()
+                    .for_each(|it| it.is_committed = true);
                 let alarms = self.read(|view| onward_api::app_alarms(view, app));
-                let is_deleted = self
-                    .read(|view| apps::get(view, app))
-                    .is_none_or(|it| it.deleting);
-                if !is_deleted && !alarms.iter().any(|it| matches!(it, AppAlarm::DataLost { .. })) {
+                let is_named = alarms.iter().any(|it| matches!(it, AppAlarm::DataLost { .. }));
+                if std::mem::take(&mut self.ledger(app).is_failing_over) && !is_named && !self.is_deleted(app)
+                {
                     self.violate(
                         Check::Durability,
                         Some(app),
@@ -129,24 +133,47 @@ impl State {
                 event: DirectoryEvent::Abandoned,
                 ..
             } => {
+                // The services of a group may have served from the data that is given up.
                 let is_group = self
                     .read(|view| apps::get(view, app))
                     .is_some_and(|it| it.spec.is_group());
-                let current = self.read(|view| data::directories(view, app)).current;
-                let includes = current.map(|it| self.content_of(it.id)).unwrap_or_default();
+                let may_have_switched = is_group || self.is_deleted(app);
                 let ledger = self.ledger(app);
                 ledger.failures += 1;
-                // The services of a group may have served from the data that is given up.
-                let is_consumed = ledger.replacements.pop().is_none() && is_group;
-                if is_consumed || !ledger.replacements.is_empty() {
-                    ledger.replacements.push(Replacement {
-                        includes,
-                        ..Replacement::default()
-                    });
+                ledger.is_failing_over = false;
+                if !may_have_switched {
+                    ledger.replacements.pop_if(|it| !it.is_committed);
+                }
+                if may_have_switched || !ledger.replacements.is_empty() {
+                    self.expect_current_directory(app);
+                }
+            }
+            data::Event::Directories {
+                event: DirectoryEvent::Interrupted,
+                ..
+            } => {
+                self.ledger(app).is_failing_over = false;
+                if !self.ledger(app).replacements.is_empty() {
+                    self.expect_current_directory(app);
                 }
             }
             _ => {}
         }
+    }
+
+    fn is_deleted(&self, app: &Name) -> bool {
+        self.read(|view| apps::get(view, app))
+            .is_none_or(|it| it.deleting)
+    }
+
+    fn expect_current_directory(&mut self, app: &Name) {
+        let current = self.read(|view| data::directories(view, app)).current;
+        let includes = current.map(|it| self.content_of(it.id)).unwrap_or_default();
+        self.ledger(app).replacements.push(Replacement {
+            includes,
+            is_committed: true,
+            ..Replacement::default()
+        });
     }
 
     /// An app that is created again continues with whatever data is left of its name.
@@ -158,7 +185,10 @@ impl State {
             return;
         }
         let has_data = self.read(|view| data::get(view, app)).is_some();
+        let is_purged = self.read(|view| teams::is_deleting(view, &teams::team_of(view, app)?));
+        let remaining = self.in_directories();
         let ledger = self.ledger(app);
+        ledger.current = ledger.current.among(&remaining);
         if ledger.is_condemned {
             *ledger = Ledger {
                 excuses: ledger.excuses.clone(),
@@ -166,7 +196,9 @@ impl State {
             };
         } else if !has_data {
             ledger.current = Writes::default();
+            ledger.replacements.clear();
         }
+        ledger.is_condemned = is_purged;
     }
 
     fn follow_deletion(&mut self, app: &Name) {
@@ -206,7 +238,11 @@ impl State {
             .iter()
             .flat_map(|host| host.volume.directories.values());
         let found = directories.find(|it| it.marker.is_some_and(|marker| marker.identity.id == id));
-        found.map(|it| it.files.content().clone()).unwrap_or_default()
+        let content = |it: &Directory| match (&it.files.dump, it.marker.map(|marker| marker.content)) {
+            (Some(dump), Some(Content::Dump)) => dump.writes().clone(),
+            _ => it.files.content().clone(),
+        };
+        found.map(content).unwrap_or_default()
     }
 
     /// Notes the data that the operation in progress is to bring back.
@@ -227,15 +263,26 @@ impl State {
             // An undo has canceled an operation.
             _ => return,
         }
+        let mut directories = self
+            .hosts
+            .iter()
+            .flat_map(|host| host.volume.directories.values());
+        let has_unreplayed_wal = directories.any(|it| it.files.recovery.is_some());
         let ledger = self.ledger(app);
-        let mut excludes = ledger.current.without(&includes);
+        let mut excludes = if has_unreplayed_wal {
+            Writes::default()
+        } else {
+            ledger.current.without(&includes)
+        };
         if let Some(replay) = &row.replay {
             let base = row
                 .chains
                 .iter()
                 .flat_map(|it| &it.bases)
                 .find(|it| it.backup == replay.backup);
-            includes.add(&ledger.content_at(base.map_or(replay.until, |it| it.from), replay.until));
+            includes = ledger
+                .content_at(base.map_or(replay.until, |it| it.from), replay.until)
+                .unwrap_or(includes);
             let before = ledger.history.iter().rfind(|(at, _)| *at <= replay.until);
             let earlier = before.map(|(_, writes)| writes.clone()).unwrap_or_default();
             excludes = replay
@@ -247,11 +294,15 @@ impl State {
             includes,
             excludes,
             replays_wal: row.replay.is_some(),
+            is_committed: false,
         });
     }
 
     fn expect_anything(&mut self, app: &Name) {
-        self.ledger(app).replacements.push(Replacement::default());
+        self.ledger(app).replacements.push(Replacement {
+            is_committed: true,
+            ..Replacement::default()
+        });
     }
 
     fn confirm(&mut self, request: &Command, gone: Option<&Writes>) {
@@ -264,7 +315,7 @@ impl State {
             }) => self.expect_restore(app),
             Command::AppData(data::Command::Directories { app, command }) => match command {
                 DirectoryCommand::Recover { .. } | DirectoryCommand::Use { .. } | DirectoryCommand::Undo => {
-                    self.expect_restore(app)
+                    self.expect_restore(app);
                 }
                 DirectoryCommand::Import { .. } => self.expect_anything(app),
                 DirectoryCommand::Delete { id, .. } => {

@@ -17,6 +17,8 @@ pub enum KnownFault {
     VerificationWithoutSpace,
     /// A replicated database needs commands on its nodes to recover
     MemberRecovery,
+    /// The former members of a database are deleted, although the service app has lost its copy since
+    RetiredMembers,
 }
 
 impl KnownFault {
@@ -26,6 +28,7 @@ impl KnownFault {
             KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Recovery | Check::Effects),
             KnownFault::VerificationWithoutSpace => check == Check::Backups,
             KnownFault::MemberRecovery => check == Check::Progress,
+            KnownFault::RetiredMembers => check == Check::Durability,
         }
     }
 }

@@ -3,6 +3,7 @@
 use super::Check;
 use super::known::KnownFault;
 use crate::host::copier::Archive;
+use crate::host::volume::app_of;
 use crate::site::State;
 use crate::writes::Writes;
 use onward_statemachine::Millis;
@@ -24,6 +25,7 @@ pub struct Ledger {
     pub written_at: Option<Instant>,
     /// What may take the place of `current`, oldest first.
     pub replacements: Vec<Replacement>,
+    pub is_failing_over: bool,
     /// Whether the operator has asked to delete the app with all of its data.
     pub is_condemned: bool,
     /// The writes that the operator knows to be lost with the backups that are being deleted.
@@ -46,6 +48,8 @@ pub struct Replacement {
     pub includes: Writes,
     pub excludes: Writes,
     pub replays_wal: bool,
+    /// Whether its operation has succeeded. The failure of a later one does not revoke it.
+    pub is_committed: bool,
 }
 
 impl Replacement {
@@ -61,11 +65,10 @@ impl Ledger {
     }
 
     /// What the app had just before a time, if it acknowledged a write since `from`.
-    pub fn content_at(&self, from: Millis, at: Millis) -> Writes {
+    pub fn content_at(&self, from: Millis, at: Millis) -> Option<Writes> {
         let last = self.history.iter().rfind(|(time, _)| *time < at);
         last.filter(|(time, _)| *time > from)
             .map(|(_, writes)| writes.clone())
-            .unwrap_or_default()
     }
 }
 
@@ -77,7 +80,7 @@ impl State {
     /// A client has learned that a write succeeded, in data that has this content.
     pub fn acknowledge(&mut self, app: &Name, host: usize, write: u32, content: &Writes) {
         self.note(|| format!("`{app}` on host-{host} acknowledges write {write}"));
-        let mut unmet = self.switch_ledger(app, content);
+        let mut unmet = self.switch_ledger(app, host, content);
         let now = self.now();
         let row = self.read(|view| data::directories(view, app));
         let ledger = self.ledger(app);
@@ -95,6 +98,7 @@ impl State {
             includes,
             excludes,
             replays_wal,
+            ..
         }) = unmet.take()
         {
             let (lacking, extra) = (includes.without(content), excludes.among(content));
@@ -119,7 +123,7 @@ impl State {
     }
 
     /// Takes over the content if it is a replacement. Returns a finished replacement that it does not match.
-    fn switch_ledger(&mut self, app: &Name, content: &Writes) -> Option<Replacement> {
+    fn switch_ledger(&mut self, app: &Name, host: usize, content: &Writes) -> Option<Replacement> {
         if self.ledger(app).replacements.is_empty() {
             return None;
         }
@@ -128,7 +132,11 @@ impl State {
                 .map(|id| addons::configuration(view, &id))
                 .transpose()?;
             let is_upgrading = upgrade.is_some_and(|it| it.upgrade.is_some());
+            // A replica may serve for a moment after its data was given up.
+            let is_given_up = data::get(view, app)?.is_none_or(|it| Some(it.node) != self.hosts[host].node)
+                && addons::replication::working_group(view, app)?.is_none();
             Ok(is_upgrading
+                || is_given_up
                 || data::backups(view, app)?.holds_app()
                 || data::directories(view, app)?.load().is_some())
         });
@@ -216,6 +224,10 @@ impl State {
             (!lost.is_empty() && !ledger.is_condemned && !is_confirmed).then(|| (app.clone(), lost))
         };
         if let Some((app, lost)) = self.ledgers.iter().find_map(lost) {
+            let is_member = directory.files.group.is_some() && app.0 != app_of(name);
+            if is_member && self.ledger(&app).damaged_at.is_some() {
+                self.excuse(&app, KnownFault::RetiredMembers);
+            }
             let text = format!(
                 "host-{host} deletes directory `{name}` unasked, with the last copy of writes {lost}"
             );

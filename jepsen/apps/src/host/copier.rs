@@ -60,7 +60,7 @@ impl State {
         match task {
             TaskFiles::None => {}
             TaskFiles::Incremental { packs, .. } => {
-                packs.iter().try_for_each(|(pack, _)| self.check_is_held(*pack))?
+                packs.iter().try_for_each(|(pack, _)| self.check_is_held(*pack))?;
             }
             TaskFiles::ExpiredWal => return Err("the archived log has expired meanwhile".to_owned()),
             TaskFiles::Wal { batches, target } => {
@@ -123,6 +123,7 @@ impl SimulatedCopier {
         let dump = files.dump.clone().ok_or("the directory has no dump")?;
         Ok(Files {
             dump: Some(dump),
+            recovery: files.recovery.clone(),
             ..Files::default()
         })
     }

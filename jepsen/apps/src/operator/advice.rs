@@ -4,7 +4,7 @@ use super::{Call, Done, Operator, apps, data, nodes};
 use crate::checks::Check;
 use crate::checks::settled::owner_of;
 use crate::plan::Target;
-use crate::site::LOST_AFTER;
+use crate::site::{LOST_AFTER, State};
 use crate::workloads::{self, TEAM, Workload};
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::apps::{self as declarations, Name};
@@ -39,23 +39,10 @@ pub async fn settle(operator: &Rc<Operator>) {
         let call = operator.call(Target::Site, round);
         repair_site(&call).await;
         sleep(ROUND).await;
-        let mut state = call.site.lock();
-        let mut unfinished = state.unfinished(since);
-        unfinished.retain(|(app, _)| !state.is_excused(Check::Progress, app.as_ref()));
-        if unfinished.is_empty() || state.violation.is_some() {
+        if is_over(&mut call.site.lock(), since, round == ROUNDS_MAX) {
             return;
         }
-        if round == ROUNDS_MAX {
-            let text = Vec::from_iter(unfinished.into_iter().map(|(_, text)| text)).join("; ");
-            let check = if text.starts_with("orphan") {
-                Check::Orphans
-            } else {
-                Check::Progress
-            };
-            return state.violate(check, None, text);
-        }
-        let alarms = state.alarms();
-        drop(state);
+        let alarms = call.site.lock().alarms();
         // An operator does not react to an alarm within seconds.
         if round % 3 == 2 {
             for (app, alarm) in alarms {
@@ -64,6 +51,22 @@ pub async fn settle(operator: &Rc<Operator>) {
             }
         }
     }
+}
+
+/// Whether the site is in order, or a check has failed. In the last round, anything unfinished is a failure.
+fn is_over(state: &mut State, since: Instant, is_last_round: bool) -> bool {
+    let mut unfinished = state.unfinished(since);
+    unfinished.retain(|(app, _)| !state.is_excused(Check::Progress, app.as_ref()));
+    if is_last_round && !unfinished.is_empty() {
+        let text = Vec::from_iter(unfinished.iter().map(|(_, text)| text.as_str())).join("; ");
+        let check = if text.starts_with("orphan") {
+            Check::Orphans
+        } else {
+            Check::Progress
+        };
+        state.violate(check, None, text);
+    }
+    unfinished.is_empty() || state.violation.is_some()
 }
 
 /// Gives the apps that have lost their machines the time to recover without an operator.
@@ -136,6 +139,9 @@ async fn repair_site(call: &Call) -> Done {
     {
         apps::resume_team(call).await;
     }
+    if call.choice > 20 && call.site.read(|view| teams::is_deleting(view, TEAM)) {
+        abandon_copies(call).await;
+    }
     for (app, row) in call
         .site
         .read(|view| declarations::list(view, None, usize::MAX))
@@ -197,6 +203,29 @@ async fn restore(call: &Call, app: &Name) -> Done {
     }
 }
 
+/// Whether `onward app failures` tells the operator to restore the data, or to start without it.
+fn advises_restore(call: &Call, app: &Name) -> bool {
+    let reason = call.site.read(|view| {
+        let last = instances::serving(view, app)?.unwrap_or_default().last_rollout;
+        Ok(instances::rollout(view, app, last)?.and_then(|it| it.reason))
+    });
+    call.choice > 8
+        && reason.is_some_and(|it| it.contains("restore the backup again") || it.contains("--without-data"))
+}
+
+/// A team's deletion asks the operator to give up the copies on nodes that a recovered cluster has lost.
+async fn abandon_copies(call: &Call) -> Done {
+    for (app, row) in call.site.read(app_data::all_directories) {
+        let is_lost = |copy: &&app_data::Directory| call.site.lock().host_of(copy.node).is_none();
+        for copy in row.copies.iter().filter(is_lost) {
+            call.api
+                .delete(&format!("apps/{app}/data/copies/{}", copy.id()))
+                .await;
+        }
+    }
+    Some(())
+}
+
 async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
     let owner = call.site.read(|view| owner_of(view, app));
     let acknowledge = async || call.api.post(&format!("apps/{app}/data/acknowledge")).await;
@@ -205,7 +234,7 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
         AppAlarm::DirectoryUnusable {
             problem: Problem::Superseded,
             ..
-        } => {
+        } if call.choice % 4 != 3 => {
             let copy = call.pick(data::spare_copies(call, app).await?)?;
             call.api.post(&format!("apps/{app}/data/copies/{copy}/use")).await
         }
@@ -237,9 +266,9 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
         | AppAlarm::DataLost { .. }
         | AppAlarm::UnexpectedCopy { .. }
         | AppAlarm::UnknownMember { .. } => acknowledge().await,
-        AppAlarm::BackupFailed { .. } if call.choice % 2 == 0 => acknowledge().await,
+        AppAlarm::BackupFailed { .. } if call.choice.is_multiple_of(2) => acknowledge().await,
         AppAlarm::BackupFailed { .. } | AppAlarm::NotRecoverable { .. } => back_up().await,
-        AppAlarm::BackupUnrestorable { .. } if call.choice % 2 == 0 => back_up().await,
+        AppAlarm::BackupUnrestorable { .. } if call.choice.is_multiple_of(2) => back_up().await,
         AppAlarm::BackupUnrestorable { .. } => {
             data::verify(&call.operator.call(Target::Workload(Workload::Shop), 0)).await
         }
@@ -249,9 +278,12 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
                 .send(&format!("apps/{app}/data/move"), json!({"node": node.0}))
                 .await
         }
+        AppAlarm::NeverServed { .. } | AppAlarm::Down { .. } if advises_restore(call, app) => {
+            restore(call, &owner?).await
+        }
         AppAlarm::AddonFailed { .. } => repair_addon(call).await,
         AppAlarm::DeployFailed { .. } | AppAlarm::NeverServed { .. } | AppAlarm::Down { .. }
-            if call.choice % 3 == 0 =>
+            if call.choice.is_multiple_of(3) =>
         {
             deploy(call, app).await
         }

@@ -44,9 +44,9 @@ async fn release(call: &Call, is_broken: bool) -> Done {
         }
         _ => {
             change(call, &workload.app(), |spec| {
-                workloads::set_broken(spec, is_broken)
+                workloads::set_broken(spec, is_broken);
             })
-            .await?
+            .await?;
         }
     }
     call.api

@@ -53,7 +53,8 @@ pub async fn back_up(call: &Call) -> Done {
     let missing = before?
         .among(&state.ledger(&app).clone_if_stable()?)
         .without(content.content());
-    if !missing.is_empty() {
+    let may_be_empty = state.read(|view| data::directories(view, &app)).may_be_empty;
+    if !missing.is_empty() && !may_be_empty {
         state.violate(
             Check::Effects,
             Some(&app),

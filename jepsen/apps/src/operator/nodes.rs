@@ -60,7 +60,7 @@ pub(super) async fn remove(call: &Call, node: NodeId, leaves_data: bool) -> Done
 
 /// One in four leaves the node's data behind.
 pub async fn remove_node(call: &Call) -> Done {
-    remove(call, node(call)?, call.choice % 4 == 0).await
+    remove(call, node(call)?, call.choice.is_multiple_of(4)).await
 }
 
 /// An agent is reinstalled with an empty disk. A server is replaced by a new machine, some time after the invitation.

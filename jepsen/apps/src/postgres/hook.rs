@@ -1,7 +1,7 @@
 //! The outcomes of the PostgreSQL hook (appliers/deployments/hooks/postgres).
 
 use super::patroni::{self, Member};
-use super::{Cluster, Server, Upgrade};
+use super::{Cluster, Server, TRUNCATION, Upgrade};
 use crate::checks::known::KnownFault;
 use crate::host::processes::Process;
 use crate::host::volume::{Dump, Files};
@@ -239,13 +239,24 @@ impl State {
                     .begin_upgrade(version, *method == "old-data")?;
                 self.switch_segment(host, id);
                 self.files_of(host, id)?.archive(usize::MAX);
+                // The last WAL of the old version may end up in the archive of the new one.
+                self.excuse(&id.app, KnownFault::ArchiveGap);
             }
             // The import of an empty dump.
             ["/bin/sh", ..] => {
                 let (source, primary) = self.primary_for(host, id)?;
-                self.cluster_of(source, &primary)
-                    .ok_or("the server has no data")?
-                    .writes = Writes::default();
+                let now = self.now();
+                let cluster = self
+                    .cluster_of(source, &primary)
+                    .ok_or("the server has no data")?;
+                cluster.writes = Writes::default();
+                cluster.commits.push((TRUNCATION, now));
+                let (owner, _) = self
+                    .process(source, &primary)
+                    .data
+                    .clone()
+                    .expect("a server has data");
+                self.ledger(&owner).history.push((now, Writes::default()));
                 self.stream(source, &primary);
             }
             ["./hook", "check" | "check-replicas", ..] | ["env", ..] => {}

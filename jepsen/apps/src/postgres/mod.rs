@@ -16,6 +16,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+/// Stands in the WAL for a transaction that deletes everything. No write has this number.
+const TRUNCATION: u32 = 0;
 /// `archive_timeout`.
 const SEGMENT_MS: u64 = 8_000;
 
@@ -146,7 +148,11 @@ impl Cluster {
                 if target.is_some_and(|target| at > target) {
                     return Ok(());
                 }
-                self.writes.insert(write);
+                if write == TRUNCATION {
+                    self.writes = Writes::default();
+                } else {
+                    self.writes.insert(write);
+                }
             }
             replayed = Some(segment.name);
             self.last = Some(segment);

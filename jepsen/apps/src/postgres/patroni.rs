@@ -171,9 +171,10 @@ impl State {
     fn set_role(&mut self, host: usize, id: &InstanceId, role: Role) {
         if self
             .member_mut(host, id)
-            .is_some_and(|member| std::mem::replace(&mut member.role, role.clone()) != role)
+            .is_some_and(|member| member.role != role)
         {
             self.note(|| format!("Patroni in {id} on host-{host}: {role:?}"));
+            self.member_mut(host, id).expect("it was just found").role = role;
         }
     }
 }
@@ -355,7 +356,7 @@ impl Patroni {
         match keys.get(LEADER).map(|key| key.text.as_str()) {
             leader if leader == own && !has_data => drop(self.set(LEADER, None, self.holds_key()).await?),
             leader if leader == own && self.set(LEADER, own, self.holds_key()).await? => {
-                self.lead(&keys).await?
+                self.lead(&keys).await?;
             }
             None if has_data && self.is_healthiest(&keys) && self.set(LEADER, own, ABSENT).await? => {
                 self.lead(&keys).await?;

@@ -41,6 +41,9 @@ pub enum Command {
     Backups { app: Name, command: BackupCommand },
     /// From feature level 12 on.
     Directories { app: Name, command: DirectoryCommand },
+    /// Refused if a backup or the archived WAL needs one of these holders. It guards a batch that releases them, which was
+    /// derived from an earlier state. From feature level 13 on.
+    CheckUnused { app: Name, holders: Vec<String> },
 }
 
 impl Properties for Command {
@@ -50,7 +53,7 @@ impl Properties for Command {
             | Command::Await { .. }
             | Command::Backups { .. }
             | Command::Directories { .. } => DiskEffect::Keeps,
-            Command::Gone { .. } | Command::GiveUp { .. } => DiskEffect::Frees,
+            Command::Gone { .. } | Command::GiveUp { .. } | Command::CheckUnused { .. } => DiskEffect::Frees,
         }
     }
 
@@ -64,6 +67,11 @@ impl Properties for Command {
                 ..
             } => DETECTION_FEATURE_LEVEL,
             Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
+            Command::CheckUnused { .. }
+            | Command::Directories {
+                command: DirectoryCommand::ChooseNode { .. },
+                ..
+            } => super::SAFEGUARDS_FEATURE_LEVEL,
             Command::Directories { .. } => DIRECTORIES_FEATURE_LEVEL,
         }
     }
@@ -85,6 +93,7 @@ impl Needs for Command {
             Command::Found { .. }
             | Command::Gone { .. }
             | Command::Await { .. }
+            | Command::CheckUnused { .. }
             | Command::Directories { .. }
             | Command::Backups { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
@@ -206,6 +215,13 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             }
             Ok(())
         }),
+        Command::CheckUnused { app, holders } => {
+            let needed = super::stored::needed_holders(view, app)?;
+            if holders.iter().any(|holder| needed.contains(holder)) {
+                return refuse(Refusal::Busy { app: app.clone() });
+            }
+            Ok(Accepted::unchanged())
+        }
         Command::Backups { app, command } => backups::decide(view, ctx, app, command),
         Command::Found {
             app,

@@ -13,8 +13,8 @@ use uuid::Uuid;
 
 /// The feature level from which data directories have identities, and restores can be reverted.
 pub const DIRECTORIES_FEATURE_LEVEL: u32 = 12;
-/// The feature level of 0.4.0, which corrects several decisions about restores and failovers.
-pub const SAFE_FAILOVER_FEATURE_LEVEL: u32 = 13;
+/// The feature level from which failovers fall back to a backup, and more deletions are checked first.
+pub const SAFEGUARDS_FEATURE_LEVEL: u32 = 13;
 /// The maximum number of directories of one app that one node reports.
 pub const REPORTED_MAX: usize = 100;
 /// The maximum number of names in [`Kind::Temporary`].
@@ -323,6 +323,21 @@ impl Directories {
             return Some(Problem::Superseded);
         }
         (observed.is_empty && !self.may_be_empty).then_some(Problem::Empty)
+    }
+
+    /// The problem as users should see it. An emptied directory stays set aside after a failed restore, but nothing has replaced it.
+    pub fn shown_problem(&self) -> Option<Problem> {
+        let is_empty = self
+            .current
+            .and_then(|it| self.copy(it.id))
+            .is_some_and(|it| it.observed.is_empty);
+        self.problem().map(|it| {
+            if it == Problem::Superseded && is_empty {
+                Problem::Missing
+            } else {
+                it
+            }
+        })
     }
 
     /// Whether an app may have written to a directory that the state does not account for.

@@ -121,6 +121,11 @@ pub enum DirectoryCommand {
     },
     /// Have a member of a replicated database clone the primary into a new directory.
     Rebuild,
+    /// Unpack the restore that was requested at this revision on this node. From feature level 13 on.
+    ChooseNode {
+        since: Revision,
+        node: NodeId,
+    },
 }
 
 impl DirectoryCommand {
@@ -224,6 +229,7 @@ impl Draft<'_> {
                 node,
             } => self.begin_recovery(source, target, node),
             DirectoryCommand::Rebuild => self.rebuild(),
+            DirectoryCommand::ChooseNode { since, node } => self.choose_node(since, node),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())

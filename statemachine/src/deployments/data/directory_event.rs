@@ -288,7 +288,7 @@ pub(super) fn evolve(
             for chain in &mut row.chains {
                 chain.bases.retain(|base| base.backup != backup);
             }
-            if system::gate(txn)?.feature_level >= SAFE_FAILOVER_FEATURE_LEVEL {
+            if system::gate(txn)?.feature_level >= SAFEGUARDS_FEATURE_LEVEL {
                 for copy in &mut row.copies {
                     copy.backup.take_if(|it| *it == backup);
                 }

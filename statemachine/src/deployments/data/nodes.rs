@@ -35,7 +35,7 @@ pub fn node_record(view: &dyn View, app: &Name, node: NodeId) -> Result<NodeReco
         is_home,
         current: row.current.filter(|_| is_home),
         is_installing: row.is_installing && is_home,
-        problem: row.problem().filter(|_| is_home),
+        problem: row.shown_problem().filter(|_| is_home),
         next_generation: row.next_generation(),
         copies: own.map(|copy| (copy.observed.clone(), copy.order)).collect(),
     })

@@ -6,7 +6,7 @@ use super::{
     Backup, BackupCommand, BackupEvent, Base, DirectoryEvent, Event, Failure, Layout, Refusal, UPLOADED,
     backups, is_external,
 };
-use crate::core::NodeId;
+use crate::core::{NodeId, Revision};
 use crate::files;
 
 impl Draft<'_> {
@@ -72,7 +72,7 @@ impl Draft<'_> {
         let backup = backup.or_else(|| self.default_backup());
         let command = &BackupCommand::Restore { backup, node };
         let restoring = self.backups.restoring.as_ref();
-        // The scheduler repeats a request to add the node that it has chosen.
+        // Below feature level 13, the scheduler repeats a request to add the node that it has chosen.
         if restoring.is_some_and(|it| it.node.is_none() && it.backup.is_some() && it.backup == backup) {
             return self.decide_as_before(command).map(drop);
         }
@@ -84,6 +84,23 @@ impl Draft<'_> {
         let purpose = Purpose::Restore { is_dump };
         self.advance(Operation::Unpack { purpose });
         Ok(())
+    }
+
+    /// Unlike a repeated request, this cannot begin a restore that was canceled meanwhile.
+    pub(super) fn choose_node(&mut self, since: Revision, node: NodeId) -> Verdict {
+        let waiting = self
+            .backups
+            .restoring
+            .as_ref()
+            .filter(|it| it.since == since && it.node.is_none());
+        let Some(backup) = waiting.map(|it| it.backup) else {
+            return Ok(());
+        };
+        self.decide_as_before(&BackupCommand::Restore {
+            backup,
+            node: Some(node),
+        })
+        .map(drop)
     }
 
     fn begin_move(&mut self, command: &BackupCommand, node: NodeId) -> Verdict {
@@ -118,7 +135,7 @@ impl Draft<'_> {
 
     pub(super) fn fail_over(&mut self, node: NodeId) -> Verdict {
         // If the WAL did not replay in the last attempt, the backup alone is better than nothing.
-        let has_failed = if self.has_level(SAFE_FAILOVER_FEATURE_LEVEL)? {
+        let has_failed = if self.has_level(SAFEGUARDS_FEATURE_LEVEL)? {
             self.row.unusable_at(&self.backups).is_some()
         } else {
             self.backups.failure.is_some() && matches!(self.row.last_failure, Some(Failure::Reverted(_)))

@@ -6,6 +6,7 @@ use crate::core::{Fault, Millis, Range, Table, View};
 use crate::deployments::apps::Name;
 use crate::files::{self, Digest};
 use crate::keys;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -115,14 +116,8 @@ pub fn backup_files(
 /// Releases the files that are in none of an app's backups, which includes the packs of a backup in progress.
 pub fn release_expired(view: &dyn View, app: &Name) -> Result<Vec<crate::Command>, Fault> {
     const BATCH: usize = 200;
-    let wal = WAL
-        .list(view, &Range::within(app), usize::MAX)?
-        .into_iter()
-        .map(|(_, batch)| batch.digest);
-    let needed = BTreeSet::from_iter(
-        wal.chain(backup_files(view, app, |_| true)?)
-            .map(|digest| holder(app, digest)),
-    );
+    let needed = needed_holders(view, app)?;
+    let can_check = system::gate(view)?.feature_level >= super::SAFEGUARDS_FEATURE_LEVEL;
     let mut expired = files::holders(view, &format!("{HOLDERS}{app}/"))?;
     expired.retain(|holder| !needed.contains(holder));
     let release = |holder: &String| {
@@ -130,8 +125,24 @@ pub fn release_expired(view: &dyn View, app: &Name) -> Result<Vec<crate::Command
             holder: holder.clone(),
         })
     };
-    Ok(expired
-        .chunks(BATCH)
-        .map(|some| crate::Command::Batch(some.iter().map(release).collect()))
+    let batch = |holders: &[String]| {
+        let check = super::Command::CheckUnused {
+            app: app.clone(),
+            holders: holders.to_vec(),
+        };
+        let check = can_check.then_some(crate::Command::AppData(check));
+        crate::Command::Batch(check.into_iter().chain(holders.iter().map(release)).collect())
+    };
+    Ok(expired.chunks(BATCH).map(batch).collect())
+}
+
+pub(super) fn needed_holders(view: &dyn View, app: &Name) -> Result<BTreeSet<String>, Fault> {
+    let wal = WAL
+        .list(view, &Range::within(app), usize::MAX)?
+        .into_iter()
+        .map(|(_, batch)| batch.digest);
+    Ok(wal
+        .chain(backup_files(view, app, |_| true)?)
+        .map(|digest| holder(app, digest))
         .collect())
 }

@@ -31,6 +31,7 @@ impl Draft<'_> {
         if let Some(id) = addons::served_by(self.view, &self.app)?
             && addons::configuration(self.view, &id)?.upgrade.is_some()
             && !self.serving()?.active.is_empty()
+            && !self.is_on_observer()?
         {
             return self.refuse(|app| Refusal::Busy { app });
         }
@@ -41,6 +42,13 @@ impl Draft<'_> {
             self.commit(purpose, previous.identity);
         }
         Ok(())
+    }
+
+    /// An observer runs no hooks, so an upgrade cannot proceed until the data has moved away.
+    fn is_on_observer(&self) -> Result<bool, Fault> {
+        let observers = crate::log::standby::get(self.view)?.observers;
+        Ok(self.has_level(SAFEGUARDS_FEATURE_LEVEL)?
+            && self.data.as_ref().is_some_and(|it| observers.contains(&it.node)))
     }
 
     /// Stops the app for the next step.

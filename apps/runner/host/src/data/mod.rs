@@ -250,7 +250,6 @@ impl Store {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_statemachine::{Millis, NodeId, Revision};
 
     #[test]
     fn only_the_folders_that_previews_made_go_with_them() {
@@ -267,46 +266,5 @@ mod tests {
         assert_eq!(store.previews(), std::slice::from_ref(&own));
         store.remove_preview(&own).unwrap();
         assert!(store.previews().is_empty() && !store.of(&own).exists());
-    }
-
-    #[test]
-    fn tells_what_the_log_does_not_know() {
-        let scratch = tempfile::tempdir().unwrap();
-        let store = Store::new(scratch.path().join("apps"));
-        let app = Name("notes".to_owned());
-        let reports = |node, data: Option<&Data>| {
-            let reports = store.reports(NodeId(node), [(&app, data)].into_iter());
-            reports.get(&app).copied()
-        };
-        assert_eq!(reports(1, None), None);
-        let folder = store.make(&app, &User::own()).unwrap();
-        assert_eq!(reports(1, None), None, "a folder alone is no data");
-        fs::write(folder.join("notes.db"), "").unwrap();
-        assert_eq!(reports(1, None), Some(DataReport::Found));
-
-        let mut data = Data {
-            store: store.id().unwrap(),
-            node: NodeId(1),
-            path: folder.to_str().unwrap().to_owned(),
-            waiting_since: None,
-            modified: Revision(1),
-        };
-        assert_eq!(store.id().unwrap(), data.store, "it stays");
-        assert_eq!(reports(1, Some(&data)), None);
-        // The machine joined anew as node 4: it takes over once node 1 is missed.
-        assert_eq!(reports(4, Some(&data)), None);
-        data.waiting_since = Some(Millis(1));
-        assert_eq!(reports(4, Some(&data)), Some(DataReport::Found));
-        let elsewhere = Data {
-            store: Uuid::new_v4(),
-            ..data.clone()
-        };
-        assert_eq!(reports(4, Some(&elsewhere)), None);
-
-        fs::remove_dir_all(&folder).unwrap();
-        assert_eq!(reports(1, Some(&data)), Some(DataReport::Gone));
-        assert_eq!(reports(1, Some(&elsewhere)), None);
-        fs::write(&folder, "no folder").unwrap();
-        assert_eq!(reports(1, Some(&data)), None, "nobody knows");
     }
 }
