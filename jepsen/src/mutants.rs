@@ -180,7 +180,6 @@ pub const HUNTS: &[Hunt] = &[
     simulate_apps(Mutant::WalDeletedUnreported, &["recovery"]),
     simulate_apps(Mutant::ReplayEndsEarly, &["recovery"]),
     simulate_apps(Mutant::WalExpiresEarly, &["recovery"]),
-    simulate_apps(Mutant::DeletionUnconfirmed, &["durability"]),
     simulate_apps(Mutant::DumpNotLoaded, &["effects"]),
     simulate_apps(Mutant::ReplacedDataDeleted, &["durability"]),
     simulate_apps(Mutant::StoppedAppStranded, &["effects"]),

@@ -221,6 +221,10 @@ const RESERVED: &[(&str, &str)] = &[
         "the node that stopped the last of a deleted app",
     ),
     ("AppData.Directories", "users and nodes, on routes of their own"),
+    (
+        "AppData.CheckUnused",
+        "the node that releases the files of expired backups",
+    ),
     ("AppData.Found", "the node that has the data"),
     ("AppData.Gone", "the node that had the data"),
     ("AppData.Await", "the leader, while a node is out of contact"),

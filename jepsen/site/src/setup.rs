@@ -15,6 +15,8 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
+pub const USE_EXTERNAL_SERVER: &str = r#"settings set apps.addon_servers={postgres="postgres-admin"}"#;
+
 pub struct Programs<'a> {
     pub tested: &'a Path,
     /// The binary with which the site starts.
@@ -145,10 +147,7 @@ impl<'a> Site<'a> {
         match app.database {
             Database::Sqlite => return Ok(()),
             Database::Managed => {}
-            Database::External => drop(
-                self.insist(r#"settings set apps.addon_servers={postgres="postgres-admin"}"#)
-                    .await?,
-            ),
+            Database::External => drop(self.insist(USE_EXTERNAL_SERVER).await?),
         }
         self.insist(&format!("addon add {} postgres", app.name)).await?;
         let service_app = async || {

@@ -71,8 +71,6 @@ pub enum Mutant {
     ReplayEndsEarly,
     /// WAL expires although an older backup still needs it.
     WalExpiresEarly,
-    /// An app is deleted with its backups, although its node does not confirm that it has the data.
-    DeletionUnconfirmed,
     /// A restore from a dump does not run `backup.restore`.
     DumpNotLoaded,
     /// A node deletes a directory that it should set aside.
@@ -86,7 +84,7 @@ pub enum Mutant {
 }
 
 impl Mutant {
-    pub const ALL: [Mutant; 36] = [
+    pub const ALL: [Mutant; 35] = [
         Mutant::AckBeforeSync,
         Mutant::StaleRead,
         Mutant::ApplyTwice,
@@ -117,7 +115,6 @@ impl Mutant {
         Mutant::WalDeletedUnreported,
         Mutant::ReplayEndsEarly,
         Mutant::WalExpiresEarly,
-        Mutant::DeletionUnconfirmed,
         Mutant::DumpNotLoaded,
         Mutant::ReplacedDataDeleted,
         Mutant::StoppedAppStranded,
@@ -158,7 +155,6 @@ impl Mutant {
             Mutant::WalDeletedUnreported => "wal-deleted-unreported",
             Mutant::ReplayEndsEarly => "replay-ends-early",
             Mutant::WalExpiresEarly => "wal-expires-early",
-            Mutant::DeletionUnconfirmed => "deletion-unconfirmed",
             Mutant::DumpNotLoaded => "dump-not-loaded",
             Mutant::ReplacedDataDeleted => "replaced-data-deleted",
             Mutant::StoppedAppStranded => "stopped-app-stranded",

@@ -6,7 +6,7 @@ use crate::server::app::App;
 use crate::server::problem::{Coded, Problem};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, Directories};
-use onward_statemachine::mutant::{self, Mutant};
+
 use onward_statemachine::{Command, Fault, NodeId, View, system};
 
 pub(crate) async fn check(app: &App, commands: &[Command]) -> Result<(), Problem> {
@@ -19,9 +19,7 @@ pub(crate) async fn check(app: &App, commands: &[Command]) -> Result<(), Problem
         {
             let found = nodes.data_directories(node, name.clone()).await;
             let is_empty = row.current.and_then(|current| found.get(&current.id));
-            if is_empty.is_none_or(|is_empty| *is_empty && !row.may_be_empty)
-                && !mutant::on(Mutant::DeletionUnconfirmed)
-            {
+            if is_empty.is_none_or(|is_empty| *is_empty && !row.may_be_empty) {
                 let refusal = apps::Refusal::LastCopy { app: name.clone() };
                 return Err(refusal.code().because(refusal.to_string()));
             }

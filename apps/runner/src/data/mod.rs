@@ -31,6 +31,8 @@ pub struct AppData {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) platform: Arc<dyn Platform>,
     last_seen: Mutex<BTreeMap<Name, LastSeen>>,
+    /// When to compare all directories with their records again.
+    recheck_at: Mutex<Option<tokio::time::Instant>>,
 }
 
 impl AppData {
@@ -51,6 +53,7 @@ impl AppData {
             disk,
             platform,
             last_seen: Mutex::default(),
+            recheck_at: Mutex::default(),
         }
     }
 

@@ -17,14 +17,17 @@ use onward_statemachine::deployments::data::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, PoisonError};
+use std::sync::{Arc, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::time::Instant;
 use uuid::Uuid;
 
 const NAME: &str = "data directories";
 const INTERVAL: Duration = Duration::from_secs(1);
 /// A report can reveal an order, whose result is reported in turn.
 const ROUNDS_MAX: usize = 4;
+/// How long a report that got no response may still arrive, and overwrite a later one.
+const REPORT_DELAY_MAX: Duration = Duration::from_secs(30);
 
 /// The directory that was in place when an app was last synchronized. Its lock orders all changes to the app's directories.
 pub(crate) type LastSeen = Arc<tokio::sync::Mutex<Option<LocalDirectory>>>;
@@ -57,6 +60,9 @@ impl AppData {
         let task = tasks.add(NAME, Vec::new());
         let mut known = None;
         loop {
+            if self.recheck_at().take_if(|at| *at <= Instant::now()).is_some() {
+                known = None;
+            }
             if self.has_identities(&self.link.assignment())
                 && let Err(error) = self.pass(&mut known).await
             {
@@ -65,6 +71,10 @@ impl AppData {
             task.set("watching the data directories of apps");
             tokio::time::sleep(INTERVAL).await;
         }
+    }
+
+    fn recheck_at(&self) -> MutexGuard<'_, Option<Instant>> {
+        self.recheck_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn pass(
@@ -195,7 +205,11 @@ impl AppData {
                 store,
                 directories: measured.await?,
             };
-            if let Receipt::Refused(reason) = self.link.report(report).await? {
+            let receipt = self.link.report(report).await;
+            if receipt.is_err() {
+                *self.recheck_at() = Some(Instant::now() + REPORT_DELAY_MAX);
+            }
+            if let Receipt::Refused(reason) = receipt? {
                 return Err(CallError::Transient(reason));
             }
         }

@@ -12,6 +12,7 @@ use onward_statemachine::deployments::data::{self as app_data, Problem};
 use onward_statemachine::deployments::{addons, agents, instances};
 use onward_statemachine::{Command, recovery, teams};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -213,14 +214,26 @@ fn advises_restore(call: &Call, app: &Name) -> bool {
         && reason.is_some_and(|it| it.contains("restore the backup again") || it.contains("--without-data"))
 }
 
-/// A team's deletion asks the operator to give up the copies on nodes that a recovered cluster has lost.
+/// A stalled deletion of a team asks the operator to give up the data that no node is going to delete.
 async fn abandon_copies(call: &Call) -> Done {
-    for (app, row) in call.site.read(app_data::all_directories) {
+    let mut rows = BTreeMap::from_iter(call.site.read(app_data::all_directories));
+    for (app, _) in call.site.read(app_data::list) {
+        rows.entry(app).or_default();
+    }
+    for (app, row) in rows {
         let is_lost = |copy: &&app_data::Directory| call.site.lock().host_of(copy.node).is_none();
         for copy in row.copies.iter().filter(is_lost) {
             call.api
                 .delete(&format!("apps/{app}/data/copies/{}", copy.id()))
                 .await;
+        }
+        // An agent of 0.2.0 has never reported the directory that its reinstalled machine lacks.
+        let home = call
+            .site
+            .read(|view| app_data::get(view, &app))
+            .filter(|_| row.current.is_none());
+        if let Some(home) = home {
+            nodes::remove(call, home.node, true).await;
         }
     }
     Some(())
@@ -282,6 +295,16 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
             restore(call, &owner?).await
         }
         AppAlarm::AddonFailed { .. } => repair_addon(call).await,
+        AppAlarm::DeployFailed { .. }
+            if call.choice > 8 && call.site.read(|view| addons::served_by(view, app)).is_some() =>
+        {
+            call.api
+                .propose(Command::Instances(instances::Command::Deploy {
+                    app: app.clone(),
+                    reference: None,
+                }))
+                .await
+        }
         AppAlarm::DeployFailed { .. } | AppAlarm::NeverServed { .. } | AppAlarm::Down { .. }
             if call.choice.is_multiple_of(3) =>
         {

@@ -75,7 +75,10 @@ impl<'a> Replay<'a> {
                 holder: APP.to_owned(),
             });
         }
+        // New add-ons of this site otherwise use its external server.
+        site.insist("settings reset apps.addon_servers").await?;
         site.insist(&format!("addon add {APP} postgres")).await?;
+        site.insist(crate::setup::USE_EXTERNAL_SERVER).await?;
         let holder = text(&site.query(&format!("addons?app={APP}")).await?["addons"][0]["service_app"]);
         let path = format!("apps/{holder}/backups");
         let has_backup = async || {

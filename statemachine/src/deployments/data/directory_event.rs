@@ -292,6 +292,9 @@ pub(super) fn evolve(
                 for copy in &mut row.copies {
                     copy.backup.take_if(|it| *it == backup);
                 }
+                if let Some(emptied) = &mut row.emptied {
+                    emptied.backup.take_if(|it| *it == backup);
+                }
                 if let Some(Operation::Trial { previous, .. } | Operation::Revert { previous, .. }) =
                     &mut row.operation
                 {
