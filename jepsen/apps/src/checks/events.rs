@@ -168,6 +168,10 @@ impl State {
     }
 
     fn expect_current_directory(&mut self, app: &Name) {
+        let last = self.ledger(app).replacements.last();
+        if last.is_some_and(|it| it.includes.is_empty() && it.excludes.is_empty()) {
+            return;
+        }
         let current = self.read(|view| data::directories(view, app)).current;
         let includes = current.map(|it| self.content_of(it.id)).unwrap_or_default();
         self.ledger(app).replacements.push(Replacement {
@@ -251,6 +255,7 @@ impl State {
         let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
         let backup = backups.restoring.as_ref().and_then(|it| backups.get(it.backup?));
         let unpacked = backup.and_then(|it| self.unpacked(it.digest, &TaskFiles::None).ok());
+        let is_unreplayed = unpacked.as_ref().is_some_and(|files| files.recovery.is_some());
         let mut includes = unpacked.map(|files| files.content().clone()).unwrap_or_default();
         match (&row.operation, &row.replay) {
             (
@@ -268,7 +273,7 @@ impl State {
             .hosts
             .iter()
             .flat_map(|host| host.volume.directories.values());
-        let has_unreplayed_wal = directories.any(|it| it.files.recovery.is_some());
+        let has_unreplayed_wal = is_unreplayed || directories.any(|it| it.files.recovery.is_some());
         let ledger = self.ledger(app);
         let mut excludes = if has_unreplayed_wal {
             Writes::default()

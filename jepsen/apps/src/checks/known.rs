@@ -19,6 +19,8 @@ pub enum KnownFault {
     MemberRecovery,
     /// The former members of a database are deleted, although the service app has lost its copy since
     RetiredMembers,
+    /// The backup of a replicated database copies the files of a service app that is behind and cannot start
+    StaleMemberBackup,
 }
 
 impl KnownFault {
@@ -27,6 +29,7 @@ impl KnownFault {
             KnownFault::ArchiveGap => check == Check::Recovery,
             KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Recovery | Check::Effects),
             KnownFault::VerificationWithoutSpace => check == Check::Backups,
+            KnownFault::StaleMemberBackup => check == Check::Effects,
             KnownFault::MemberRecovery => check == Check::Progress,
             KnownFault::RetiredMembers => check == Check::Durability,
         }

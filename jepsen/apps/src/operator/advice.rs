@@ -294,6 +294,7 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
         AppAlarm::NeverServed { .. } | AppAlarm::Down { .. } if advises_restore(call, app) => {
             restore(call, &owner?).await
         }
+        AppAlarm::Pending { reason, .. } if reason.contains("run `onward deploy") => deploy(call, app).await,
         AppAlarm::AddonFailed { .. } => repair_addon(call).await,
         AppAlarm::DeployFailed { .. }
             if call.choice > 8 && call.site.read(|view| addons::served_by(view, app)).is_some() =>

@@ -2,11 +2,13 @@
 
 use super::{Call, Done};
 use crate::checks::Check;
+use crate::checks::known::KnownFault;
 use crate::workloads;
 use onward_api::wire::app_data::{Backups, Copies};
 use onward_statemachine::deployments::addons::{self, Options, Upgrade, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, TaskFiles};
+use onward_statemachine::deployments::instances;
 use onward_statemachine::{Command, NodeId};
 use serde_json::json;
 use std::time::Duration;
@@ -47,6 +49,16 @@ pub async fn back_up(call: &Call) -> Done {
     outcome(call, &app).await.filter(|is_success| *is_success)?;
     let mut state = call.site.lock();
     let newest = state.read(|view| data::backups(view, &app)).kept.pop();
+    let is_replicated = state
+        .read(|view| replication::get(view, &workloads::database()))
+        .is_some();
+    if is_replicated
+        && state
+            .read(|view| instances::serving(view, &app))
+            .is_none_or(|it| it.active.is_empty())
+    {
+        state.excuse(&app, KnownFault::StaleMemberBackup);
+    }
     let content = newest
         .and_then(|it| state.unpacked(it.digest, &TaskFiles::None).ok())
         .unwrap_or_default();

@@ -5,8 +5,10 @@ use crate::checks::known::KnownFault;
 use crate::host::Trouble;
 use crate::host::volume::{Files, Volume};
 use crate::site::State;
+use crate::workloads;
 use crate::writes::Writes;
 use onward_runner_drivers::InstanceId;
+use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -46,6 +48,16 @@ impl State {
 
     pub(super) fn destroy(&mut self, host: usize) {
         self.note(|| format!("host-{host} is destroyed"));
+        let addon = self.read(|view| addons::get(view, &workloads::database()));
+        if let Some(service) = addon
+            .filter(|it| it.state == addons::State::Creating)
+            .and_then(|it| it.service)
+            && self
+                .read(|view| addons::replication::group_of(view, &service.app))
+                .is_some()
+        {
+            self.excuse(&service.app, KnownFault::MemberRecovery);
+        }
         self.power_off(host);
         self.hosts[host].is_lost = true;
         self.hosts[host].snapshot = None;

@@ -11,11 +11,11 @@ use crate::writes::Writes;
 use onward_node::{AppCommand, CallError, CommandEvent, Input, RunningCommand, Within};
 use onward_runner_drivers::InstanceId;
 use onward_runner_host::pipe::pipe;
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{EnvValue, Spec};
 use onward_statemachine::deployments::data::TaskFiles;
 use onward_statemachine::files::Digest;
+use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeMap;
 
 const VERSION: &str = "17";
@@ -256,7 +256,10 @@ impl State {
                     .data
                     .clone()
                     .expect("a server has data");
-                self.ledger(&owner).history.push((now, Writes::default()));
+                // A recovery to this very millisecond includes it.
+                self.ledger(&owner)
+                    .history
+                    .push((Millis(now.0 - 1), Writes::default()));
                 self.stream(source, &primary);
             }
             ["./hook", "check" | "check-replicas", ..] | ["env", ..] => {}
