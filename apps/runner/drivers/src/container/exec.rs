@@ -235,6 +235,24 @@ fn end_marked(mark: &str) {
     }
 }
 
+/// Docker attaches to an exec session before it starts the command, so this waits for that.
+async fn exec_pid(engine: &Engine, id: &str) -> Option<i64> {
+    let deadline = tokio::time::Instant::now() + START;
+    loop {
+        let inspect = async |docker: bollard::Docker| docker.inspect_exec(id).await;
+        let found = engine
+            .ask("cannot inspect the exec session", inspect)
+            .await
+            .ok()?;
+        let pid = found.pid.filter(|pid| *pid != 0);
+        let has_exited = found.running != Some(true) && found.exit_code.is_some();
+        if pid.is_some() || has_exited || tokio::time::Instant::now() > deadline {
+            return pid;
+        }
+        tokio::time::sleep(POLL).await;
+    }
+}
+
 impl Runs {
     /// Resizes the command's terminal. A command that has ended has none.
     async fn resize(&self, engine: &Engine, Terminal { columns, rows }: Terminal) {
@@ -260,21 +278,7 @@ impl Runs {
     /// The command's first process, while it runs.
     async fn pid(&self, engine: &Engine) -> Option<u32> {
         let pid = match self {
-            Runs::Beside { id, mark } => {
-                let inspect = async |docker: bollard::Docker| docker.inspect_exec(id).await;
-                let pid = engine
-                    .ask("cannot inspect the exec session", inspect)
-                    .await
-                    .ok()?
-                    .pid;
-                // The engine learns the ID only after it has started the command.
-                let marked = || {
-                    processes::marked(mark)
-                        .first()
-                        .map(|it| i64::from(it.process.pid))
-                };
-                pid.filter(|pid| *pid != 0).or_else(marked)
-            }
+            Runs::Beside { id, .. } => exec_pid(engine, id).await,
             Runs::Alone(name) => engine.container(name).await.ok()??.state?.pid,
         };
         pid?.try_into().ok()
