@@ -53,7 +53,8 @@ fn extract(archive: &mut File, path: &str, to: &mut File) -> io::Result<Option<(
     let mut found = None;
     for entry in archive.entries()? {
         let mut entry = entry?;
-        if entry.header().entry_type().is_file()
+        let kind = entry.header().entry_type();
+        if (kind.is_file() || kind.is_gnu_sparse())
             && Path::new(".").join(entry.path()?) == Path::new(".").join(path)
         {
             found = Some((io::copy(&mut entry, to)?, entry.header().mode()?));

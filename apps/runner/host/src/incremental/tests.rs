@@ -53,7 +53,11 @@ impl Store {
         let known = ChunkIndex::read(&index, &self.packs).unwrap_or_default();
         let mut writer = Writer::new(known, &data, &index, &pack, &mut store).unwrap();
         writer.settled_before = i64::MAX;
-        snapshot::copy(&data, None, &mut writer, || Ok(())).unwrap();
+        let pause = snapshot::Pause {
+            freeze: || Ok(()),
+            scratch: Some(self.top.path()),
+        };
+        snapshot::copy(&data, None, &mut writer, &pause).unwrap();
         let (packs, size) = writer.finish().unwrap();
         self.packs = packs
             .into_iter()

@@ -6,11 +6,12 @@ use crate::backups::{Writers, report, task_files};
 use crate::scratch::TempFile;
 
 use onward_runner_host::incremental::{ChunkIndex, Writer};
-use onward_runner_host::snapshot;
+use onward_runner_host::snapshot::{self, Pause};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::TaskFiles;
 use onward_statemachine::files::Digest;
 use std::io;
+use std::path::Path;
 use std::sync::Arc;
 
 pub(super) struct Packed {
@@ -30,6 +31,11 @@ impl LocalCopier {
     ) -> Result<Packed, String> {
         let directory = self.store.of(app);
         let runtime = tokio::runtime::Handle::current();
+        // A capture only pays if requests wait meanwhile.
+        let scratch = directory
+            .parent()
+            .filter(|_| !paused.replicas.is_empty())
+            .map(Path::to_owned);
         let freeze = {
             let (app, frozen, drivers, runtime) = (
                 app.clone(),
@@ -51,7 +57,10 @@ impl LocalCopier {
                     is_dump.then_some(DUMP),
                     &file.0,
                     &|bytes| quota.check(bytes),
-                    freeze,
+                    &Pause {
+                        freeze,
+                        scratch: scratch.as_deref(),
+                    },
                 )?;
                 Ok(Packed {
                     file,
@@ -84,7 +93,8 @@ impl LocalCopier {
                 Ok(digest)
             };
             let mut writer = Writer::new(known, &directory, &file.0, &pack.0, &mut store)?;
-            snapshot::copy(&directory, None, &mut writer, freeze)?;
+            let scratch = scratch.as_deref();
+            snapshot::copy(&directory, None, &mut writer, &Pause { freeze, scratch })?;
             let (packs, size) = writer.finish()?;
             quota.check_alone(size).map_err(io::Error::other)?;
             Ok(Packed {

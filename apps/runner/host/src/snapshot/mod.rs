@@ -1,31 +1,39 @@
-//! The data folder of an app as an archive, as it was at one moment.
+//! Archives a data directory as it was at one instant.
 //!
-//! The app is stopped only while the files are read that it has changed lately. The others are read afterwards, and have to be
-//! the same then; if one is not, all begins anew, and the app stands still for that file too.
+//! The app is paused only while the files that it has changed lately are [captured](capture). The others are read afterwards,
+//! and must still be the same then. If one is not, the backup starts again, and captures that file too.
 //!
-//! The folder is the app's, which may put links in the way at any time: none is followed.
+//! The directory is the app's, which may put links in the way at any time: none is followed.
+
+mod capture;
+mod sparse;
+#[cfg(test)]
+mod tests;
 
 use crate::data::is_marker;
 use crate::limits::{DiskGuard, RESERVE_BYTES, check_depth};
+use capture::Capture;
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
 use nix::fcntl::OFlag;
 use nix::sys::statvfs::fstatvfs;
+use sparse::Extents;
 use std::collections::BTreeSet;
 use std::error::Error;
 use std::ffi::OsStr;
 use std::fs::{self, File, Metadata, OpenOptions};
 use std::io::{self, BufWriter, Read, Write};
+use std::ops::Range;
 use std::os::fd::AsRawFd;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use tar::{Builder, Header};
 
 /// A file that has not changed for this long is read while the app runs.
 const LATELY: Duration = Duration::from_secs(600);
-/// The last try reads all files while the app stands still.
+/// The last try captures all files.
 const TRIES: usize = 3;
 /// The maximum number of files that are read while the app runs, whose metadata waits in memory. Others are read before.
 const LATER_MAX: usize = 200_000;
@@ -53,6 +61,14 @@ pub trait Sink {
         headers: Vec<u8>,
         content: &mut dyn Read,
     ) -> io::Result<()>;
+}
+
+/// Pauses whatever writes to a directory.
+pub struct Pause<'a, F> {
+    /// The writers are paused until its result is dropped.
+    pub freeze: F,
+    /// Where changed files are captured, on the same file system if possible. Without it, they are archived during the pause.
+    pub scratch: Option<&'a Path>,
 }
 
 /// An archive in one file.
@@ -89,33 +105,34 @@ pub fn pack<T>(
     only: Option<&str>,
     to: &Path,
     check_size: SizeCheck<'_>,
-    freeze: impl Fn() -> io::Result<T>,
+    pause: &Pause<'_, impl Fn() -> io::Result<T>>,
 ) -> io::Result<()> {
     let mut whole = Whole {
         path: to,
         check_size,
         file: None,
     };
-    copy(folder, only, &mut whole, freeze)?;
+    copy(folder, only, &mut whole, pause)?;
     Builder::new(whole.file.expect("the archive has begun"))
         .into_inner()?
         .finish()?
         .flush()
 }
 
-/// Archives a directory, or `only` one entry of it. The app is paused until the result of `freeze` is dropped.
+/// Archives a directory, or `only` one entry of it.
 pub fn copy<T>(
     folder: &Path,
     only: Option<&str>,
     sink: &mut dyn Sink,
-    freeze: impl Fn() -> io::Result<T>,
+    pause: &Pause<'_, impl Fn() -> io::Result<T>>,
 ) -> io::Result<()> {
     let mut changing = BTreeSet::new();
     let deadline = Instant::now() + TIMEOUT;
     for tries in 1..=TRIES {
         sink.begin()?;
         let mut later = Vec::new();
-        let frozen = freeze()?;
+        let mut capture = Capture::new(pause.scratch);
+        let frozen = (pause.freeze)()?;
         walk(
             &open(folder)?,
             Path::new(""),
@@ -124,30 +141,48 @@ pub fn copy<T>(
                 if sink.reuse(path, about)? {
                     return Ok(());
                 }
+                if !about.is_file() {
+                    return append_special(sink, path, place, about);
+                }
+                let has_memory = later.len() + capture.len() < LATER_MAX;
                 let is_old = about.modified()?.elapsed().is_ok_and(|age| age > LATELY);
-                let may_wait = tries < TRIES && later.len() < LATER_MAX;
-                match about.is_file() && is_old && may_wait && !changing.contains(path) {
-                    true => later.push((path.to_owned(), about.clone())),
-                    false if append(sink, path, place, about, deadline)? => {}
-                    false => {
-                        return Err(io::Error::other(
-                            "the file changed during the backup, even though the app was paused",
-                        ));
+                if has_memory && is_old && tries < TRIES && !changing.contains(path) {
+                    later.push((path.to_owned(), about.clone()));
+                    return Ok(());
+                }
+                let is_unchanged = read_unchanged(&open(place)?, about, |file, extents| {
+                    if has_memory && capture.add(path, about, file, extents) {
+                        return Ok(());
                     }
+                    append(sink, path, about, extents, (file, &extents.0), deadline)
+                })?;
+                if !is_unchanged {
+                    return Err(io::Error::other(
+                        "the file changed during the backup, even though the app was paused",
+                    ));
                 }
                 Ok(())
             },
         )?;
         drop(frozen);
+        // These go first, because they may change at any time.
         let before = changing.len();
         for (path, about) in later {
-            let place = folder.join(&path);
-            if open(&place).is_err() || !append(sink, &path, &place, &about, deadline)? {
+            let is_unchanged = match open(&folder.join(&path)) {
+                Ok(file) => read_unchanged(&file, &about, |file, extents| {
+                    append(sink, &path, &about, extents, (file, &extents.0), deadline)
+                })?,
+                Err(_) => false,
+            };
+            if !is_unchanged {
                 changing.insert(path);
             }
         }
         if changing.len() == before {
-            return Ok(());
+            return capture.for_each(|it, file| {
+                let content = (file, std::slice::from_ref(&it.place));
+                append(sink, &it.path, &it.about, &it.extents, content, deadline)
+            });
         }
     }
     unreachable!("the last attempt never defers files")
@@ -237,53 +272,87 @@ fn walk(
     Ok(())
 }
 
-/// Adds an entry, and returns whether it was as `about` describes it all the while.
-fn append(
-    sink: &mut dyn Sink,
-    path: &Path,
-    place: &Path,
+/// Calls `read` with a file, and returns whether it was as `about` describes it all the while.
+fn read_unchanged(
+    file: &File,
     about: &Metadata,
-    deadline: Instant,
+    read: impl FnOnce(&File, &Extents) -> io::Result<()>,
 ) -> io::Result<bool> {
-    let mut header = Header::new_gnu();
-    header.set_metadata(about);
-    let mut builder = Builder::new(Vec::new());
-    if about.is_symlink() {
-        builder.append_link(&mut header, path, fs::read_link(place)?)?;
-    } else {
-        builder.append_data(&mut header, path, io::empty())?;
-    }
-    let headers = std::mem::take(builder.get_mut());
-    if !about.is_file() {
-        return sink.append(path, about, headers, &mut io::empty()).map(|()| true);
-    }
-    let file = open(place)?;
     let mark = |it: &Metadata| (it.dev(), it.ino(), it.len(), it.ctime(), it.ctime_nsec());
     if mark(&file.metadata()?) != mark(about) {
         return Ok(false);
     }
-    let padding = io::repeat(0).take(about.len().next_multiple_of(512) - about.len());
-    sink.append(
-        path,
-        about,
-        headers,
-        &mut Timed(&file, deadline).take(about.len()).chain(padding),
-    )?;
+    read(file, &Extents::of(file, about))?;
     Ok(mark(&file.metadata()?) == mark(about))
 }
 
-/// A file that can be read until a deadline.
-struct Timed<'a>(&'a File, Instant);
+fn header(about: &Metadata) -> Header {
+    let mut header = Header::new_gnu();
+    header.set_metadata(about);
+    header
+}
 
-impl Read for Timed<'_> {
+/// Adds a directory or a link.
+fn append_special(sink: &mut dyn Sink, path: &Path, place: &Path, about: &Metadata) -> io::Result<()> {
+    let mut builder = Builder::new(Vec::new());
+    if about.is_symlink() {
+        builder.append_link(&mut header(about), path, fs::read_link(place)?)?;
+    } else {
+        builder.append_data(&mut header(about), path, io::empty())?;
+    }
+    sink.append(path, about, std::mem::take(builder.get_mut()), &mut io::empty())
+}
+
+/// Adds a regular file. The data of its extents is in these ranges of `source`.
+fn append(
+    sink: &mut dyn Sink,
+    path: &Path,
+    about: &Metadata,
+    extents: &Extents,
+    (source, ranges): (&File, &[Range<u64>]),
+    deadline: Instant,
+) -> io::Result<()> {
+    let mut header = header(about);
+    let extensions = extents.describe(&mut header, about.len());
+    let mut builder = Builder::new(Vec::new());
+    builder.append_data(&mut header, path, io::empty())?;
+    let headers = [std::mem::take(builder.get_mut()), extensions].concat();
+    let padding = io::repeat(0).take(extents.bytes().next_multiple_of(512) - extents.bytes());
+    let content = Ranges {
+        source,
+        current: 0..0,
+        rest: ranges,
+        deadline,
+    };
+    sink.append(path, about, headers, &mut content.chain(padding))
+}
+
+/// Reads parts of a file, until a deadline.
+struct Ranges<'a> {
+    source: &'a File,
+    current: Range<u64>,
+    rest: &'a [Range<u64>],
+    deadline: Instant,
+}
+
+impl Read for Ranges<'_> {
     fn read(&mut self, to: &mut [u8]) -> io::Result<usize> {
-        if Instant::now() > self.1 {
+        if Instant::now() > self.deadline {
             return Err(io::Error::new(
                 io::ErrorKind::TimedOut,
                 "creating the archive timed out after 12 hours",
             ));
         }
-        self.0.read(to)
+        while self.current.is_empty() {
+            let Some(next) = self.rest.split_off_first() else {
+                return Ok(0);
+            };
+            self.current = next.clone();
+        }
+        let wanted = (self.current.end - self.current.start).min(to.len() as u64) as usize;
+        let count = self.source.read_at(&mut to[..wanted], self.current.start)?;
+        self.current.start += count as u64;
+        Ok(count)
     }
 }
 
@@ -308,66 +377,5 @@ impl Write for Sparing<'_> {
 
     fn flush(&mut self) -> io::Result<()> {
         self.file.flush()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use std::cell::Cell;
-    use std::time::SystemTime;
-
-    /// Runs when the app goes on.
-    struct Thaw<F: FnMut()>(F);
-
-    impl<F: FnMut()> Drop for Thaw<F> {
-        fn drop(&mut self) {
-            self.0();
-        }
-    }
-
-    #[test]
-    fn an_archive_is_of_one_moment_and_follows_no_link() {
-        let top = tempfile::tempdir().unwrap();
-        let [data, archive, back] = ["data", "archive", "back"].map(|name| top.path().join(name));
-        fs::create_dir_all(data.join("empty")).unwrap();
-        std::os::unix::fs::symlink("/etc", data.join("link")).unwrap();
-        let round = Cell::new(0);
-        // The app writes the same number to two files whenever it runs; one of them looks as if it never changed.
-        let work = || {
-            round.set(round.get() + 1);
-            for name in ["index", "old"] {
-                fs::write(data.join(name), "x".repeat(round.get())).unwrap();
-            }
-            File::open(data.join("old"))
-                .unwrap()
-                .set_modified(SystemTime::now() - 2 * LATELY)
-                .unwrap();
-        };
-        work();
-        pack(&data, None, &archive, &|_| Ok(()), || Ok(Thaw(work))).unwrap();
-        unpack(|| File::open(&archive), &back, false).unwrap();
-        assert_eq!(
-            ["index", "old"].map(|name| fs::read(back.join(name)).unwrap()),
-            [b"xx"; 2]
-        );
-        assert!(back.join("empty").is_dir() && back.join("link").is_symlink());
-
-        pack(&data, Some("empty"), &archive, &|_| Ok(()), || Ok(())).unwrap();
-        unpack(|| File::open(&archive), &back, false).unwrap();
-        assert_eq!(fs::read_dir(&back).unwrap().count(), 1);
-
-        let error = pack(
-            &data,
-            None,
-            &archive,
-            &|_| Err("over quota".to_owned()),
-            || Ok(()),
-        )
-        .unwrap_err();
-        assert!(error.to_string().contains("over quota"), "{error}");
-        fs::create_dir_all(data.join("a/".repeat(crate::limits::DEPTH_MAX + 1))).unwrap();
-        let error = pack(&data, None, &archive, &|_| Ok(()), || Ok(())).unwrap_err();
-        assert!(error.to_string().contains("nested too deeply"), "{error}");
     }
 }
