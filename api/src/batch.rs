@@ -11,8 +11,9 @@ use crate::server::request::{Call, LargeJson};
 use crate::services::catalog;
 use crate::wire::{Batch, Invalid, Results};
 use crate::{system, wire};
+use onward_statemachine::deployments::data;
 use onward_statemachine::{Command, Reply};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 endpoints! {
     tag "events";
@@ -125,5 +126,6 @@ fn reply(reply: Reply) -> Value {
         Reply::Boots(reply) => boots::reply(&reply),
         Reply::Jobs(reply) => jobs::reply(&reply),
         Reply::Reboots(reply) => reboots::reply(&reply),
+        Reply::AppData(data::Reply::Operation(id)) => json!({ "operation": id.0 }),
     }
 }

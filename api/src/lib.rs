@@ -35,6 +35,7 @@ mod log_drains;
 mod machines;
 mod manifest;
 mod objects;
+mod operations;
 mod prometheus;
 mod router;
 mod search;

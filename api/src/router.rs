@@ -108,6 +108,7 @@ pub(crate) fn routes() -> Routes {
         machines::power::routes,
         machines::provisioning::routes,
         crate::log_drains::routes,
+        crate::operations::routes,
         machines::reboots::routes,
         machines::assets::routes,
         dns::zones::routes,

@@ -165,6 +165,13 @@ To back up or restore one part:
   a database        `onward addon backup APP KIND`, `onward addon restore APP KIND`
   the cluster       `onward cluster backup FILE`, `onward restore FILE --address IP`"))]
         Backup(backups::Command) => backups::run,
+        /// Follow and cancel backups, restores and moves
+        #[command(subcommand, visible_alias = "operations", after_help = examples![
+            "operation list",
+            "operation wait 12",
+            "operation cancel 12",
+        ])]
+        Operation(deployments::operation::Command) => deployments::operation::run,
         /// Manage the databases and other services of apps
         #[command(subcommand, visible_alias = "addons", after_help = examples![
             "addon add shop postgres",
@@ -448,7 +455,12 @@ async fn dispatch(
                 output.confirm_or_warn(&doubt, "continue", typed.yes)?;
             }
             let mut session = Session::open(global, typed, environment, output)?;
-            let result = run_online(&mut session, *command).await;
+            let interrupted = session.interrupt.heard();
+            let result = tokio::select! {
+                biased;
+                result = run_online(&mut session, *command) => result,
+                failure = interrupted => Err(failure),
+            };
             suggest_name(&session, result)
                 .await
                 .map_err(|failure| failure.after(session.client.has_written()))

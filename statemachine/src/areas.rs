@@ -112,4 +112,6 @@ replies! {
     Jobs: deployments::jobs;
     /// The number of a round of reboots.
     Reboots: machines::reboots;
+    /// The operation that carries out a request.
+    AppData: deployments::data;
 }

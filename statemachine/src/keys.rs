@@ -1,6 +1,7 @@
 //! The one-byte prefix of each table.
 //!
-//! Prefixes are append-only: a retired one stays listed and is never given to another table.
+//! Prefixes are append-only: a retired one stays listed and is never given to another table. `0xfe` is reserved as the
+//! first byte of longer prefixes.
 
 /// `sys`: single rows of the machinery itself (see [`crate::log::system`]).
 pub const SYSTEM: u8 = 0x01;
@@ -390,3 +391,10 @@ pub const DISCOVERED_HARDWARE: u8 = 0xc3;
 
 /// Log drains by name.
 pub const LOG_DRAINS: u8 = 0xc4;
+
+/// Operations by ID.
+pub const OPERATIONS: u8 = 0xc5;
+/// The operations of each subject, by (subject, ID).
+pub const SUBJECT_OPERATIONS: u8 = 0xc6;
+/// The ID of the last operation, one row.
+pub const LAST_OPERATION: u8 = 0xc7;

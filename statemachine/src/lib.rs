@@ -38,6 +38,7 @@ mod log;
 pub mod log_drains;
 pub mod machines;
 pub mod objects;
+pub mod operations;
 pub mod prefetch;
 pub mod recovery;
 pub mod secrets;

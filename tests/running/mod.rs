@@ -8,6 +8,7 @@ mod health;
 mod images;
 mod limits;
 mod neighbours;
+mod operations;
 mod ordinary;
 mod private_names;
 mod processes;

@@ -20,6 +20,7 @@ mod lists;
 mod logs;
 mod machines;
 mod manifests;
+mod operations;
 mod parity;
 mod revert;
 mod reviews;

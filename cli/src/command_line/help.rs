@@ -58,7 +58,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
     ("DNS and services", &["dns", "service", "wait"]),
     ("Data", &["kv", "file", "object", "offload"]),
     ("Manifests", &["plan", "apply", "export"]),
-    ("Monitoring", &["alarm", "channel", "log-drain"]),
+    ("Monitoring", &["alarm", "operation", "channel", "log-drain"]),
     ("History", &["event", "why", "diff", "revert"]),
     (
         "Cluster",

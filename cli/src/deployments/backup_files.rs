@@ -5,7 +5,10 @@ use crate::files::{get, put};
 use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for};
 use clap::Args;
 use flate2::read::GzDecoder;
+use onward_api_client::client::DataRequest;
+use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::{Backup, Import};
+use onward_api_client::wire::operations::Receipt;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Component, Path, PathBuf};
@@ -122,13 +125,13 @@ pub(super) fn addon_dump(file: &File) -> io::Result<Option<File>> {
     Ok(Some(dump))
 }
 
-/// Imports a local file through a temporary file in the cluster's file store. Returns the revision of the import.
+/// Imports a local file through a temporary file in the cluster's file store.
 pub(super) async fn import(
     session: &mut Session<'_>,
     app: &str,
     file: &Path,
     mut import: Import,
-) -> Result<u64> {
+) -> Result<Stamped<Receipt>> {
     let name = format!(
         "app-imports/{app}-{}-{}.tar.gz",
         session.now.0.timestamp_micros(),
@@ -138,7 +141,7 @@ pub(super) async fn import(
     let imported = match put::put(session, &name, file, Some(0)).await {
         Ok(_) => session
             .client
-            .app_backup_import(app, &import)
+            .operation_begin(app, DataRequest::Import(&import))
             .await
             .map_err(Failure::from),
         // The upload may have succeeded.
@@ -152,7 +155,7 @@ pub(super) async fn import(
             "warning: cannot remove the uploaded file: {error}; run `onward file remove {name}`"
         ));
     }
-    Ok(imported?.revision)
+    imported
 }
 
 #[cfg(test)]

@@ -1,12 +1,13 @@
 //! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
 
 use super::reason::with_quoted;
-use super::{backup_files, single_file};
+use super::{backup_files, operation, single_file};
 use crate::shell::{Cell, Failure, Result, Session, Table, age, exact, printable, size};
 use clap::Args;
-use onward_api_client::client::Consistency;
+use onward_api_client::client::{Consistency, DataRequest};
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::{self, Backups, Import, RestoreStep};
+use onward_api_client::wire::operations::Receipt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -198,12 +199,23 @@ pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<
     wait(session, app, listed.revision).await?;
     let before = backup_files::find(session, app, backup).await?;
     let number = before.backup;
-    let requested = session.client.app_backup_verify(app, number).await?.revision;
-    session.output.step(&format!("{app}: verifying backup {number}"));
+    let requested = session
+        .client
+        .operation_begin(app, DataRequest::Verify(number))
+        .await?;
+    if let Some(id) = requested.value.operation {
+        let ended = operation::follow(session, id, requested.revision, None)
+            .await?
+            .value;
+        // The result of a test is reported with the backup.
+        if ended.state != "failed" {
+            operation::check(&ended)?;
+        }
+    }
     let client = session
         .client
         .clone()
-        .with_consistency(Consistency::AtLeast(requested));
+        .with_consistency(Consistency::AtLeast(requested.revision));
     let mut found = client.app_backups(app).await?.value;
     while found.verifying == Some(number) {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -228,13 +240,14 @@ pub(super) async fn verify(session: &mut Session<'_>, app: &str, backup: Option<
 pub(crate) async fn take(session: &mut Session<'_>, app: &str, full: bool) -> Result<Stamped<Backups>> {
     let newest = |found: &Stamped<Backups>| found.value.backups.first().map(|it| it.backup);
     let before = newest(&session.client.app_backups(app).await?);
-    let asked = if full {
-        session.client.app_back_up_in_full(app).await?
+    let request = if full {
+        DataRequest::BackUpInFull
     } else {
-        session.client.app_back_up(app).await?
+        DataRequest::BackUp
     };
-    let done = follow(session, app, asked.revision).await?;
-    // A restore that someone requests meanwhile ends the backup, and leaves no failure behind.
+    let requested = session.client.operation_begin(app, request).await?;
+    let done = follow(session, app, &requested).await?;
+    // Below feature level 13, a restore that someone requests meanwhile ends the backup, and leaves no failure behind.
     if newest(&done) <= before {
         return Err(Failure::Refused(format!(
             "the backup of app `{app}` was interrupted, and no backup was stored; run the command again"
@@ -344,8 +357,8 @@ async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options
         node,
         ..Import::default()
     };
-    let revision = backup_files::import(session, app, file, import).await?;
-    arrive(session, app, revision).await
+    let requested = backup_files::import(session, app, file, import).await?;
+    arrive(session, app, &requested).await
 }
 
 async fn restore_other(
@@ -368,8 +381,11 @@ async fn restore_other(
         node,
         ..Import::default()
     };
-    let requested = session.client.app_backup_import(app, &import).await?;
-    arrive(session, app, requested.revision).await
+    let requested = session
+        .client
+        .operation_begin(app, DataRequest::Import(&import))
+        .await?;
+    arrive(session, app, &requested).await
 }
 
 /// Restores one of the app's own backups.
@@ -392,8 +408,11 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
         )?;
         let mut latest = app_data::Recover::default();
         (latest.to, latest.node) = (None, node);
-        let requested = session.client.app_data_recover(&app, &latest).await?;
-        return arrive(session, &app, requested.revision).await;
+        let requested = session
+            .client
+            .operation_begin(&app, DataRequest::Recover(&latest))
+            .await?;
+        return arrive(session, &app, &requested).await;
     }
     let backup = backup.or(kept.default_backup);
     let chosen = kept
@@ -430,15 +449,18 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
     let backup = chosen.map(|it| it.backup).or(backup);
     let asked = session
         .client
-        .app_data_restore(&app, &app_data::Restore { backup, node })
+        .operation_begin(&app, DataRequest::Restore(&app_data::Restore { backup, node }))
         .await?;
-    arrive(session, &app, asked.revision).await
+    arrive(session, &app, &asked).await
 }
 
 pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node }: Move) -> Result {
     let node = super::node::resolve(session, &node).await?;
-    let asked = session.client.app_data_move(&app, node).await?;
-    arrive(session, &app, asked.revision).await
+    let asked = session
+        .client
+        .operation_begin(&app, DataRequest::Move(node))
+        .await?;
+    arrive(session, &app, &asked).await
 }
 
 async fn undo_restore(session: &mut Session<'_>, app: &str, yes: bool) -> Result {
@@ -448,15 +470,19 @@ async fn undo_restore(session: &mut Session<'_>, app: &str, yes: bool) -> Result
         session
             .output
             .confirm(&format!("cancel the restore or move of app {app}"), yes)?;
+        // If the restore ends during the prompt, this must not undo it instead.
+        if let Some(id) = before.operation {
+            return operation::cancel_and_wait(session, id).await;
+        }
     } else if before.can_undo {
         session.output.confirm(
             &format!("return app {app} to its data from before the last restore"),
             yes,
         )?;
     }
-    let requested = session.client.app_data_undo(app).await?;
+    let requested = session.client.operation_begin(app, DataRequest::Undo).await?;
     if !is_canceled {
-        return arrive(session, app, requested.revision).await;
+        return arrive(session, app, &requested).await;
     }
     let found = wait(session, app, requested.revision).await?;
     if found.value.failure.is_none() {
@@ -470,8 +496,8 @@ async fn undo_restore(session: &mut Session<'_>, app: &str, yes: bool) -> Result
 }
 
 /// Follows a restore or a move, and reports where the new and the previous data are.
-pub(super) async fn arrive(session: &mut Session<'_>, app: &str, asked: u64) -> Result {
-    let backups = follow(session, app, asked).await?.value;
+pub(super) async fn arrive(session: &mut Session<'_>, app: &str, requested: &Stamped<Receipt>) -> Result {
+    let backups = follow(session, app, requested).await?.value;
     let found = session.client.app_get(app).await?;
     session.output.done(&found, |found| {
         let undo = format!("; to return to it, run `onward app restore {app} --undo`");
@@ -527,9 +553,30 @@ fn step(backups: &Backups) -> Option<String> {
     })
 }
 
-/// As [`wait`], and fails if the operation has failed.
-async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
-    let found = wait(session, app, asked).await?;
+/// Waits for a request, and fails unless it succeeds. After a backup, the result begins with that one.
+async fn follow(
+    session: &mut Session<'_>,
+    app: &str,
+    requested: &Stamped<Receipt>,
+) -> Result<Stamped<Backups>> {
+    if let Some(id) = requested.value.operation {
+        let ended = operation::follow(session, id, requested.revision, None).await?;
+        operation::check(&ended.value)?;
+        let client = session
+            .client
+            .clone()
+            .with_consistency(Consistency::AtLeast(ended.revision));
+        let mut found = client.app_backups(app).await?;
+        if ended.value.kind == "backup" {
+            found
+                .value
+                .backups
+                .retain(|it| Some(it.backup) <= ended.value.backup);
+        }
+        return Ok(found);
+    }
+    // Below feature level 13, all requests share one result.
+    let found = wait(session, app, requested.revision).await?;
     match &found.value.failure {
         Some(failure) => Err(Failure::Refused(format!(
             "the requested operation on the data of app `{app}` did not succeed: {}",
@@ -539,7 +586,7 @@ async fn follow(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stam
     }
 }
 
-/// Prints each step until the operation has ended. It continues without this command.
+/// Prints each step until nothing is in progress on the app's data.
 pub(super) async fn wait(session: &mut Session<'_>, app: &str, asked: u64) -> Result<Stamped<Backups>> {
     let client = session
         .client

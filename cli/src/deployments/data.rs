@@ -3,7 +3,7 @@
 use super::backups::{self, Which};
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples, printable, size};
 use clap::Args;
-use onward_api_client::client::Consistency;
+use onward_api_client::client::{Consistency, DataRequest};
 use onward_api_client::wire::app_data::DataCopy;
 use std::time::{Duration, Instant};
 
@@ -107,8 +107,11 @@ async fn use_copy(session: &mut Session<'_>, Selection { app, copy, yes }: Selec
         );
         session.output.confirm(&what, yes)?;
     }
-    let requested = session.client.app_data_copy_use(&app, &copy).await?;
-    backups::arrive(session, &app, requested.revision).await
+    let requested = session
+        .client
+        .operation_begin(&app, DataRequest::UseCopy(&copy))
+        .await?;
+    backups::arrive(session, &app, &requested).await
 }
 
 async fn delete(session: &mut Session<'_>, Selection { app, copy, yes }: Selection) -> Result {

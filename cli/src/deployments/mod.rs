@@ -22,6 +22,7 @@ pub(crate) mod job;
 pub(crate) mod kubernetes;
 pub(crate) mod logs;
 pub(crate) mod node;
+pub(crate) mod operation;
 pub(crate) mod proxy;
 mod reason;
 mod replica;

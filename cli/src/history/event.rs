@@ -6,8 +6,10 @@ use crate::shell::{
 use chrono::{DateTime, Local, Utc};
 use clap::Args;
 use onward_api_client::client::{Client, JournalFilter, JournalRange};
+use onward_api_client::wire::latest::apps;
 use onward_api_client::wire::{Entry, Event, Time, history as wire};
 use serde_json::Value;
+use std::collections::BTreeMap;
 
 commands! {
     /// Commands on events.
@@ -289,6 +291,33 @@ pub(crate) fn table(entries: &[Entry], wide: bool) -> Table {
     table
 }
 
+/// Leaves out the steps of operations, whose beginning and outcome remain.
+pub(super) fn fold_steps(entries: &mut [Entry]) {
+    let mut running = BTreeMap::new();
+    for entry in entries {
+        let mut ended = Vec::new();
+        for event in &entry.events {
+            if let Event::Apps(apps::Event::Operation {
+                app,
+                operation,
+                state,
+                ..
+            }) = event
+            {
+                running.insert(*operation, app.clone());
+                ended.extend((state != "running").then_some(*operation));
+            }
+        }
+        entry.events.retain(|event| match event {
+            Event::Apps(apps::Event::Backups { app, step, .. }) => {
+                UNFOLDED_STEPS.contains(&step.as_str()) || !running.values().any(|it| it == app)
+            }
+            _ => true,
+        });
+        running.retain(|operation, _| !ended.contains(operation));
+    }
+}
+
 fn lines(entry: &Entry) -> String {
     let mut text = String::new();
     for event in &entry.events {
@@ -303,6 +332,14 @@ fn lines(entry: &Entry) -> String {
     text
 }
 
+/// The steps that create or destroy data.
+const UNFOLDED_STEPS: [&str; 5] = [
+    "made",
+    "deleted",
+    "failed_over",
+    "copy_deletion_requested",
+    "directory_emptied",
+];
 /// The most characters of one field that a line shows.
 const FIELD_CHARS: usize = 48;
 /// The fields that explain a failure, which is often why the reader is looking at the history.

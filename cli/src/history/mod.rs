@@ -133,9 +133,13 @@ pub(crate) async fn why(session: &mut Session<'_>, arguments: Why) -> Result {
         };
     }
     let wide = session.output.wide();
-    session
-        .output
-        .show(&whole, |whole| event::table(&whole.value.items, wide))?;
+    session.output.show(&whole, |whole| {
+        let mut entries = whole.value.items.clone();
+        if !wide {
+            event::fold_steps(&mut entries);
+        }
+        event::table(&entries, wide)
+    })?;
     let story = &whole.value;
     if let Some(oldest) = story.compacted {
         session.output.message(&format!(

@@ -8,6 +8,7 @@ mod examples;
 mod failure;
 mod git;
 mod global;
+mod interrupt;
 mod login;
 mod moment;
 mod names;

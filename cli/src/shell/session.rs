@@ -23,6 +23,7 @@ pub(crate) struct Session<'a> {
     pub(crate) timeout: Option<Duration>,
     /// The moment at which the command began, for ages.
     pub(crate) now: Time,
+    pub(crate) interrupt: super::interrupt::Interrupt,
 }
 
 /// A whole list, or as much of it as was asked for.
@@ -56,6 +57,7 @@ impl<'a> Session<'a> {
             .as_of(global.at)
             .with_actor(actor());
         Ok(Session {
+            interrupt: Default::default(),
             client,
             output,
             typed,

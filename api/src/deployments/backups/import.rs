@@ -183,5 +183,5 @@ pub(super) async fn recover(
     let node = node.map(NodeId);
     app.propose(call, DirectoryCommand::Recover { source, target, node }.on(&name))
         .await?
-        .answer()
+        .answer_receipt()
 }

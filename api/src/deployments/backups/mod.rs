@@ -17,6 +17,7 @@ use crate::wire::app_data::{
     Verification,
 };
 use crate::wire::latest::apps::Event;
+use crate::wire::operations::Receipt;
 use download::{DownloadBackup, download};
 use import::{import, recover};
 use onward_statemachine::NodeId;
@@ -114,6 +115,7 @@ fn described(home: Option<&data::Data>, row: &data::Backups, directories: &data:
         default_time: directories.default_time(home).map(time),
         recovered_to: directories.replay.as_ref().map(|it| time(it.until)),
         stored_size: None,
+        operation: None,
         member_ahead: None,
         can_undo,
         undo_backup,
@@ -148,25 +150,25 @@ endpoints! {
 
     /// Back up an app's data
     APP_BACK_UP => back_up,
-        Named(Write, App), writes, query<BackUp>, done;
+        Named(Write, App), writes, query<BackUp>, answer<Receipt>;
 
     /// Restore an app's data from a backup (stops and restarts the app)
     APP_DATA_RESTORE => restore,
-        Named(Write, App), writes, body<Restore>, done;
+        Named(Write, App), writes, body<Restore>, answer<Receipt>;
 
     /// Download a backup of an app's data, as a gzip-compressed tar archive
     APP_BACKUP_GET => download, Named(Write, App), query<DownloadBackup>, document("application/octet-stream");
     /// Test whether a backup of an add-on restores
-    APP_BACKUP_VERIFY => verify, Named(Write, App), writes, done;
+    APP_BACKUP_VERIFY => verify, Named(Write, App), writes, answer<Receipt>;
     /// Delete a backup of an app's data
     APP_BACKUP_DELETE => delete, Named(Write, App), writes, done;
     /// Restore another app's backup, or an uploaded one, into an app (stops and restarts the app)
-    APP_BACKUP_IMPORT => import, Named(Write, App), writes, body<Import>, done;
+    APP_BACKUP_IMPORT => import, Named(Write, App), writes, body<Import>, answer<Receipt>;
     /// Recover an add-on's database to a time (stops and restarts its server)
-    APP_DATA_RECOVER => recover, Named(Write, App), writes, body<Recover>, done;
+    APP_DATA_RECOVER => recover, Named(Write, App), writes, body<Recover>, answer<Receipt>;
     /// Move an app and its data to another node (stops and restarts the app)
     APP_DATA_MOVE => move_to,
-        Named(Write, App), writes, body<Move>, done;
+        Named(Write, App), writes, body<Move>, answer<Receipt>;
 }
 
 async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
@@ -177,6 +179,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         let mut backups = described(home.as_ref(), &data::backups(view, &name)?, &directories);
         let files = data::with_sizes(view, data::backup_files(view, &name, |_| true)?)?;
         backups.stored_size = files.iter().map(|(_, size)| *size).reduce(u64::saturating_add);
+        backups.operation = data::replacement(view, &name)?.map(|id| id.0);
         backups.member_ahead = data::member_ahead(view, &name)?.map(|member| member.0);
         if let Some(copy) = directories.undo_copy() {
             backups.can_undo = backups.member_ahead.is_none() && is_in_service(&app, view, copy.node)?;
@@ -187,7 +190,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
 }
 
 async fn propose(app: &App, call: Call, name: String, command: BackupCommand) -> Answer {
-    app.propose(call, command.on(&Name(name))).await?.answer()
+    app.propose(call, command.on(&Name(name))).await?.answer_receipt()
 }
 
 async fn delete(app: App, Path((name, text)): Path<(String, String)>, call: Call) -> Answer {
@@ -201,7 +204,7 @@ async fn verify(app: App, Path((name, text)): Path<(String, String)>, call: Call
     let command = DirectoryCommand::Verify {
         backup: number(&text)?,
     };
-    app.propose(call, command.on(&Name(name))).await?.answer()
+    app.propose(call, command.on(&Name(name))).await?.answer_receipt()
 }
 
 query! {
@@ -221,7 +224,7 @@ async fn back_up(
         return app
             .propose(call, DirectoryCommand::AskForFullBackup.on(&Name(name)))
             .await?
-            .answer();
+            .answer_receipt();
     }
     propose(&app, call, name, BackupCommand::Ask).await
 }

@@ -9,6 +9,7 @@ use crate::server::params::Read;
 use crate::server::problem::{Coded, NOT_FOUND, PATH_INVALID, Problem};
 use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::wire::app_data::{Copies, DataCopy, LoadDump};
+use crate::wire::operations::Receipt;
 use futures::future::join_all;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
@@ -28,13 +29,13 @@ endpoints! {
     /// List all copies of an app's data
     APP_DATA_COPIES => list, Named(Read, App), query<Read>, answer<Copies>;
     /// Switch an app to another copy of its data (stops and restarts the app)
-    APP_DATA_COPY_USE => use_copy, Named(Write, App), writes, done;
+    APP_DATA_COPY_USE => use_copy, Named(Write, App), writes, answer<Receipt>;
     /// Delete a copy of an app's data
     APP_DATA_COPY_DELETE => delete, Named(Write, App), writes, done;
     /// Undo the last restore of an app's data, or cancel the one in progress
-    APP_DATA_UNDO => undo, Named(Write, App), writes, done;
+    APP_DATA_UNDO => undo, Named(Write, App), writes, answer<Receipt>;
     /// Replace an add-on's data with a dump that is in the replica of its service app
-    APP_DATA_LOAD => load, Named(Write, App), writes, body<LoadDump>, done;
+    APP_DATA_LOAD => load, Named(Write, App), writes, body<LoadDump>, answer<Receipt>;
     /// End the alarms about an app's data that need no repair
     APP_DATA_ACKNOWLEDGE => acknowledge, Named(Write, App), writes, done;
 }
@@ -168,7 +169,7 @@ async fn use_copy(app: App, Path((name, copy)): Path<(String, String)>, call: Ca
     check_in_service(&app, &name, &copy)?;
     app.propose(call, DirectoryCommand::Use { id: copy.id() }.on(&name))
         .await?
-        .answer()
+        .answer_receipt()
 }
 
 async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
@@ -207,7 +208,7 @@ async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
     }
     app.propose(call, DirectoryCommand::Undo.on(&name))
         .await?
-        .answer()
+        .answer_receipt()
 }
 
 async fn load(
@@ -220,7 +221,7 @@ async fn load(
         path,
         saves: !no_backup,
     };
-    app.propose(call, command.on(&Name(name))).await?.answer()
+    app.propose(call, command.on(&Name(name))).await?.answer_receipt()
 }
 
 async fn acknowledge(app: App, Path(name): Path<String>, call: Call) -> Answer {

@@ -71,6 +71,12 @@ codes!(data::Refusal {
     UndoIncomplete => 409 "app_data_undo_incomplete",
     /// The app is a service, whose data belongs to its group.
     InGroup => 409 "app_data_in_group",
+    /// The backup is a dump, and the app has no backup commands.
+    DumpUnusable => 409 "app_data_dump_unusable",
+    /// The operation has already ended.
+    Ended => 409 "operation_ended",
+    /// The operation is at a step that cannot be canceled.
+    NotCancelable => 409 "operation_not_cancelable",
 });
 
 impl ConvertFrom<data::Data> for Data {
@@ -99,6 +105,7 @@ impl ConvertFrom<data::Event> for Event {
             },
             data::Event::Backups { app, event } => super::backups::event(app, event),
             data::Event::Directories { app, event } => directory_event(app, event),
+            data::Event::Operation { app, event } => crate::operations::event(app, event),
             data::Event::Gone { app } => Event::DataGone { app: app.0 },
             data::Event::Awaited { app, waits } => Event::DataAwaited { app: app.0, waits },
             data::Event::GivenUp { app } => Event::DataGivenUp { app: app.0 },

@@ -99,6 +99,7 @@ impl LeaveData {
             stranded.retain(|data| data.is_unreachable);
             "it is on a server that is unreachable; start that server"
         } else {
+            check_places(app, &stranded, old).await?;
             return Ok(stranded);
         };
         if stranded.is_empty() {
@@ -110,6 +111,36 @@ impl LeaveData {
             names(&stranded)
         )))
     }
+}
+
+/// Refuses to begin moves that cannot finish without the `unavailable` nodes.
+async fn check_places(
+    app: &App,
+    stranded: &[StrandedData],
+    unavailable: &BTreeSet<NodeId>,
+) -> Result<(), Problem> {
+    let servers = Vec::from_iter(app.dependencies.cluster.status().servers().map(|it| it.id));
+    let found = app.read(Fresh::default(), |view| {
+        let drained = nodes::drained(view)?;
+        let agents = agents::list(view)?.into_keys();
+        let mut available = 0;
+        for node in servers.into_iter().chain(agents) {
+            let is_excluded = unavailable.contains(&node) || drained.contains_key(&node);
+            available += usize::from(!is_excluded && agents::kubernetes::get(view, node)?.is_none());
+        }
+        Ok(data::unplaceable(view, stranded, available)?.map(|found| (found, available)))
+    });
+    let Some(((name, required), available)) = found.await?.value else {
+        return Ok(());
+    };
+    Err(NODE_HAS_DATA.because(if required == 1 {
+        format!("cannot move the data of `{name}`: no other node is in service; add or resume a node first; nothing was changed")
+    } else {
+        format!(
+            "cannot move the data of `{name}`: its replicated database requires {required} nodes, and only {available} would \
+             remain; add nodes, or end the replication with `onward addon set APP postgres --replicas 1`; nothing was changed"
+        )
+    }))
 }
 
 /// Tells the scheduler to move this data off its nodes, which are drained or observers.
@@ -175,6 +206,9 @@ async fn evacuate(app: App, Path(node): Path<u64>, call: Call) -> Answer {
             names(&stranded)
         )));
     }
+    let observers = app.dependencies.cluster.status().observers;
+    let unavailable = observers.iter().map(|it| it.id).chain([node]).collect();
+    check_places(&app, &stranded, &unavailable).await?;
     let actor = call.actor.clone();
     let drain = Command::Nodes(nodes::Command::Drain { node });
     let done = app.propose(call, drain).await?;

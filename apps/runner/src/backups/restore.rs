@@ -103,6 +103,11 @@ impl Backups {
                 ));
             }
         }
+        if !declared.backup.uses_dumps() {
+            return Err(Failure::permanent(
+                "the backup is a dump, and the app has no `backup.restore` to load it",
+            ));
+        }
         if let Some(command) = &declared.backup.restore
             && !mutant::on(Mutant::DumpNotLoaded)
         {

@@ -3,11 +3,11 @@
 use super::{Target, hook};
 use crate::deployments::declare::is_too_old;
 use crate::deployments::reason::with_quoted;
-use crate::deployments::{backup_files, backups, exec, replica};
+use crate::deployments::{backup_files, backups, exec, operation, replica};
 use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for, size};
 use clap::Args;
-use onward_api_client::client::{CommandOutput, WhichInstance};
+use onward_api_client::client::{CommandOutput, DataRequest, WhichInstance};
 use onward_api_client::wire::app_data::LoadDump;
 use serde::Serialize;
 use std::fs::File;
@@ -230,12 +230,20 @@ async fn restore(
         })?;
     let mut dump = LoadDump::default();
     (dump.path, dump.no_backup) = (path, options.no_backup);
-    let requested = match session.client.app_data_load(&service, &dump).await {
+    let requested = match session
+        .client
+        .operation_begin(&service, DataRequest::Load(&dump))
+        .await
+    {
         Err(error) if is_too_old(&error) => {
             return load_directly(session, &service, dump).await.map(|()| bytes);
         }
-        requested => requested?.revision,
+        requested => requested?,
     };
+    if let Some(id) = requested.value.operation {
+        operation::follow(session, id, requested.revision, None).await?;
+    }
+    let requested = requested.revision;
     let after = backups::wait(session, &service, requested).await?.value;
     let imported = match after.last_import {
         Some(imported) if imported.revision == requested => imported,

@@ -5,6 +5,7 @@ use crate::deployments::declare::has_code;
 use crate::deployments::{backups, replica};
 use crate::shell::{Failure, Result, Session, exact, moment, printable};
 use clap::Args;
+use onward_api_client::client::DataRequest;
 use onward_api_client::wire::Time;
 use onward_api_client::wire::app_data::{Recover, RecoverablePeriod};
 use std::time::{Duration, Instant};
@@ -108,14 +109,18 @@ pub(super) async fn restore(
     }
     let mut recover = Recover::default();
     (recover.to, recover.from, recover.node) = (to, Some(source), options.node(session).await?);
-    match session.client.app_data_recover(&service, &recover).await {
+    match session
+        .client
+        .operation_begin(&service, DataRequest::Recover(&recover))
+        .await
+    {
         Err(error) if has_code(&error, &["app_data_not_recoverable"]) => Err(Failure::Refused(format!(
             "cannot recover {target} to {}; specify a time {}",
             to.map_or("its latest state before its next backup".to_owned(), exact),
             Vec::from_iter(periods.iter().map(backups::describe_period)).join(", or ")
         ))),
         requested => {
-            backups::arrive(session, &service, requested?.revision).await?;
+            backups::arrive(session, &service, &requested?).await?;
             wait_for_standbys(session, &destination).await
         }
     }

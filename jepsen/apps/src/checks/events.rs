@@ -89,16 +89,6 @@ impl State {
     fn follow_data(&mut self, event: &data::Event) {
         let app = event.app();
         match event {
-            data::Event::Backups {
-                event: BackupEvent::Asked | BackupEvent::Restoring { .. } | BackupEvent::Forgotten,
-                ..
-            }
-            | data::Event::Directories {
-                event: DirectoryEvent::Acknowledged { .. } | DirectoryEvent::BackupQueued(true),
-                ..
-            } => {
-                self.ledger(app).requests += 1;
-            }
             data::Event::Directories {
                 event: DirectoryEvent::Advanced { operation },
                 ..

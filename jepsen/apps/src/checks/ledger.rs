@@ -37,8 +37,6 @@ pub struct Ledger {
     pub failures: u32,
     /// The writes of each job that has ended well, its host, and the content of its directory.
     pub jobs: BTreeMap<jobs::Number, (BTreeSet<u32>, usize, Writes)>,
-    /// How many operations on its data have been requested, by anyone.
-    pub requests: u32,
     pub excuses: BTreeSet<KnownFault>,
 }
 

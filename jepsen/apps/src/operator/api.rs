@@ -7,6 +7,7 @@ use axum::Router;
 use axum::body::{Body, to_bytes};
 use axum::http::{Method, Request, header};
 use onward_api::Dependencies;
+use onward_api::wire::operations::Receipt;
 use onward_node::{Proposal, Proposer};
 use onward_statemachine::{Actor, Command, Outcome};
 use serde::de::DeserializeOwned;
@@ -71,6 +72,11 @@ impl Api {
 
     pub(super) async fn send(&self, path: &str, body: Value) -> Done {
         self.request(Method::POST, path, Some(body)).await.map(drop)
+    }
+
+    pub(super) async fn begin(&self, path: &str, body: Option<Value>) -> Option<Receipt> {
+        let bytes = self.request(Method::POST, path, body).await?;
+        Some(serde_json::from_slice(&bytes).expect("the documented response"))
     }
 
     pub(super) async fn delete(&self, path: &str) -> Done {

@@ -6,49 +6,66 @@ use crate::checks::known::KnownFault;
 use crate::workloads;
 use onward_api::wire::app_data::{Backups, Copies};
 use onward_statemachine::deployments::addons::{self, Options, Upgrade, replication};
-use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, TaskFiles};
 use onward_statemachine::deployments::instances;
+use onward_statemachine::operations::{self, Fact, Id, Operation, Outcome, Subject};
 use onward_statemachine::{Command, NodeId};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// A cancellation looks for its step for 15 seconds.
+const CANCEL_INTERVAL: Duration = Duration::from_millis(30);
+const CANCEL_POLLS: u32 = 500;
 
 pub(super) async fn backups(call: &Call, app: &Name) -> Option<Backups> {
     call.api.get(&format!("apps/{app}/backups")).await
 }
 
-/// Waits as the CLI does, and returns whether it would report success. `None` if another request may have interfered, because
-/// requests have no result of their own.
-async fn outcome(call: &Call, app: &Name) -> Option<bool> {
-    let (cluster, requests) = {
-        let mut state = call.site.lock();
-        (state.cluster.id, state.ledger(app).requests)
-    };
+/// Sends a request, and waits as the CLI does. `None` unless its operation succeeds.
+async fn succeed(call: &Call, path: &str, body: Option<Value>) -> Option<Operation> {
+    let id = Id(call.api.begin(path, body).await?.operation?);
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let mut state = call.site.lock();
-        let backups = state.read(|view| data::backups(view, app));
-        let is_deleted = state
-            .read(|view| apps::get(view, app))
-            .is_none_or(|it| it.deleting);
-        if is_deleted || state.cluster.id != cluster || state.ledger(app).requests != requests {
-            return None;
-        }
-        if backups.asked.is_none() && backups.restoring.is_none() {
-            return Some(backups.failure.is_none());
+        let operation = call.site.read(|view| operations::get(view, id))?;
+        if let Some((_, outcome)) = &operation.end {
+            return (*outcome == Outcome::Succeeded).then_some(operation);
         }
     }
+}
+
+/// Cancels the next operation that it sees, at one of its steps. The request's client does not take part.
+pub async fn cancel(call: &Call) -> Done {
+    let app = call.owner()?;
+    let mut skipped_steps = call.pick(0..4)?;
+    let mut last_seen = None;
+    for _ in 0..CANCEL_POLLS {
+        tokio::time::sleep(CANCEL_INTERVAL).await;
+        let seen = call.site.read(|view| {
+            let running = operations::in_progress(view, &Subject::App(app.clone()))?;
+            let progress = |(id, _): (Id, _)| Ok((id, data::progress(view, &app, id)?));
+            call.pick(running).map(progress).transpose()
+        });
+        let Some((id, _)) = seen.filter(|_| seen != last_seen) else {
+            continue;
+        };
+        if skipped_steps == 0 {
+            return call.api.post(&format!("operations/{id}/cancel")).await;
+        }
+        skipped_steps -= 1;
+        last_seen = seen;
+    }
+    None
 }
 
 pub async fn back_up(call: &Call) -> Done {
     let app = call.owner()?;
     let before = call.site.lock().ledger(&app).clone_if_stable();
-    call.api.post(&format!("apps/{app}/backups")).await?;
-    outcome(call, &app).await.filter(|is_success| *is_success)?;
+    let operation = succeed(call, &format!("apps/{app}/backups"), None).await?;
     let mut state = call.site.lock();
-    let newest = state.read(|view| data::backups(view, &app)).kept.pop();
+    let mut kept = state.read(|view| data::backups(view, &app)).kept.into_iter();
+    let backup = kept.find(|it| operation.facts.contains(&Fact::Backup(it.number)))?;
     let is_replicated = state
         .read(|view| replication::get(view, &workloads::database()))
         .is_some();
@@ -59,8 +76,8 @@ pub async fn back_up(call: &Call) -> Done {
     {
         state.excuse(&app, KnownFault::StaleMemberBackup);
     }
-    let content = newest
-        .and_then(|it| state.unpacked(it.digest, &TaskFiles::None).ok())
+    let content = state
+        .unpacked(backup.digest, &TaskFiles::None)
         .unwrap_or_default();
     let missing = before?
         .among(&state.ledger(&app).clone_if_stable()?)
@@ -118,10 +135,20 @@ pub async fn move_data(call: &Call) -> Done {
     ))?;
     let home = || call.site.read(|view| data::get(view, &app)).map(|data| data.node);
     home().filter(|home| *home != node)?;
-    call.api
-        .send(&format!("apps/{app}/data/move"), json!({"node": node.0}))
-        .await?;
-    if outcome(call, &app).await? && home().is_some_and(|home| home != node) {
+    let moved = succeed(
+        call,
+        &format!("apps/{app}/data/move"),
+        Some(json!({"node": node.0})),
+    )
+    .await?;
+    let (ended_at, _) = moved.end?;
+    let is_latest = call.site.read(|view| {
+        let newer = operations::newest_first(view, None, usize::MAX)?.items;
+        Ok(!newer
+            .iter()
+            .any(|(_, it)| it.subject == moved.subject && it.began_at >= ended_at))
+    });
+    if is_latest && home().is_some_and(|home| home != node) {
         let text = format!("the move of `{app}` to node {node} has succeeded, and the data is elsewhere");
         call.site.lock().violate(Check::Effects, Some(&app), text);
     }

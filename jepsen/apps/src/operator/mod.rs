@@ -104,6 +104,7 @@ actions![
     data::restore_default App 3,
     data::recover Database 4,
     data::undo App 4,
+    data::cancel App 6,
     data::move_data App 5,
     data::use_copy App 2,
     data::delete_copy App 2,

@@ -32,6 +32,7 @@ mod networks;
 mod nodes;
 mod objects;
 mod offload;
+pub(crate) mod operations;
 mod pools;
 mod power;
 mod progress;

@@ -54,6 +54,9 @@ pub struct Backups {
     /// Whether a restored dump is loaded only when the stopped app starts. If that fails, the app returns to its previous data.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub awaits_start: bool,
+    /// The ID of the restore, move or import in progress.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<u64>,
     /// The result of the last import, for the service app of an add-on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_import: Option<Imported>,

@@ -4,9 +4,9 @@ use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, alarms, app_data,
     app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, disk_keys, files,
     history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains, manifest, members,
-    netboot, netbox, networks, nodes, objects, offload, pools, power, progress, provisioning, pushes,
-    reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages, summary, system, teams,
-    timeline, upgrades, zones,
+    netboot, netbox, networks, nodes, objects, offload, operations, pools, power, progress, provisioning,
+    pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages, summary, system,
+    teams, timeline, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -48,6 +48,9 @@ stamped_decoders! {
     alarms::Channel,
     log_drains::Drain,
     Page<log_drains::Drain>,
+    operations::Receipt,
+    operations::Operation,
+    Page<operations::Operation>,
     app_history::EnvVariables,
     app_history::Metrics,
     boots::Documents,

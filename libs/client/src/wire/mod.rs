@@ -46,6 +46,7 @@ pub mod networks;
 pub mod nodes;
 pub mod objects;
 pub mod offload;
+pub mod operations;
 pub mod pools;
 pub mod power;
 pub mod progress;

@@ -91,6 +91,8 @@ const SENTENCES = {
   "apps.agent": (e) => `agent ${e.node} ${e.step.replace("_", " ")}${because(e.detail)}`,
   "apps.addon": (e) => `add-on ${e.addon}: ${e.step}${because(e.reason)}`,
   "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `data: ${words(e.step)}`}${because(e.reason)}`,
+  "apps.operation": (e) =>
+    `${e.kind} ${e.state === "running" ? "began" : e.state} (operation ${e.operation})${because(e.reason)}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,
   "apps.agent_token_ended": () => "a join token was used, revoked or has expired",
   "apps.node_pool": (e) => `node pool ${e.pool}: ${words(e.step)}${because(e.detail)}`,

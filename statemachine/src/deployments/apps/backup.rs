@@ -33,6 +33,13 @@ pub struct Backup {
     pub keep_weekly: u32,
 }
 
+impl Backup {
+    /// Whether the app can start on a dump. Without `restore`, an app that writes dumps loads them itself.
+    pub fn uses_dumps(&self) -> bool {
+        self.run.is_some()
+    }
+}
+
 impl Default for Backup {
     fn default() -> Self {
         Backup {

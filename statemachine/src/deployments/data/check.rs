@@ -1,5 +1,6 @@
 //! The rules between the rows of app data.
 
+use super::running::Running;
 use super::stored::PACKS;
 use super::types::*;
 use super::wal::WAL;
@@ -7,6 +8,7 @@ use super::{Backups, Directories, Operation, Order, Undo, backups, directories};
 use crate::core::{Fault, Range, Revision, View, Violation};
 use crate::deployments::apps::{self, Name};
 use crate::log::system;
+use crate::operations::{self, Subject};
 use std::collections::BTreeSet;
 
 /// The rules that every release has kept. A restore refuses a backup that breaks one.
@@ -59,6 +61,7 @@ pub fn broken_rules(view: &dyn View, app: &Name) -> Result<Vec<&'static str>, Fa
     ];
     rules.extend(directory_rules(data.as_ref(), &row));
     rules.extend(backup_rules(&backups, &row));
+    rules.extend(operation_rules(view, app, &backups, &row)?);
     Ok(rules
         .into_iter()
         .filter(|(holds, _)| !holds)
@@ -138,4 +141,41 @@ fn backup_rules(backups: &Backups, row: &Directories) -> [(bool, &'static str); 
             "chains do not overlap",
         ),
     ]
+}
+
+fn operation_rules(
+    view: &dyn View,
+    app: &Name,
+    backups: &Backups,
+    row: &Directories,
+) -> Result<[(bool, &'static str); 5], Fault> {
+    let running = Running::read(view, app, row)?;
+    let replacement = running.replacement.map(|(id, _)| id);
+    let known = [running.backup, running.queued, running.verification, replacement];
+    let recorded = operations::in_progress(view, &Subject::App(app.clone()))?;
+    let is_deleted = apps::get(view, app)?.is_none();
+    let is_own_backup = backups.asked.is_some() && backups.restoring.is_none() && row.load().is_none();
+    let matches = |is_recorded: bool, is_in_progress: bool| is_recorded == (is_in_progress && !is_deleted);
+    Ok([
+        (
+            recorded.len() == known.iter().flatten().count(),
+            "operations exclude each other",
+        ),
+        (
+            matches(running.backup.is_some(), is_own_backup),
+            "a backup has an operation",
+        ),
+        (
+            matches(running.queued.is_some(), is_own_backup && row.is_backup_queued),
+            "a queued backup has an operation",
+        ),
+        (
+            matches(running.verification.is_some(), row.verifying.is_some()),
+            "a verification has an operation",
+        ),
+        (
+            matches(replacement.is_some(), row.operation.is_some()),
+            "a replacement has an operation",
+        ),
+    ])
 }

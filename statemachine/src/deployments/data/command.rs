@@ -7,6 +7,7 @@ use crate::deployments::apps::{self, Name};
 use crate::deployments::instances::bounded;
 use crate::deployments::{DETECTION_FEATURE_LEVEL, PROCESSES_FEATURE_LEVEL};
 use crate::log::system;
+use crate::operations;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -69,7 +70,7 @@ impl Properties for Command {
             Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
             Command::CheckUnused { .. }
             | Command::Directories {
-                command: DirectoryCommand::ChooseNode { .. },
+                command: DirectoryCommand::ChooseNode { .. } | DirectoryCommand::Cancel { .. },
                 ..
             } => super::SAFEGUARDS_FEATURE_LEVEL,
             Command::Directories { .. } => DIRECTORIES_FEATURE_LEVEL,
@@ -193,23 +194,41 @@ pub enum Refusal {
     UndoIncomplete { app: Name, member: Name },
     #[error("the data of app `{app}` belongs to its group; run this command on app `{group}`")]
     InGroup { app: Name, group: Name },
+    #[error(
+        "cannot restore backup {backup} of app `{app}`: it is a dump that `backup.run` wrote, and the app no longer has that \
+         command or `backup.restore`; set both again, or choose another backup"
+    )]
+    DumpUnusable { app: Name, backup: u64 },
+    #[error("operation {operation} has already ended; see `onward operation get {operation}`")]
+    Ended { operation: operations::Id },
+    #[error(
+        "cannot cancel operation {operation} at this step; wait for its outcome with `onward operation wait {operation}`"
+    )]
+    NotCancelable { operation: operations::Id },
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Reply {
+    /// The operation that carries out the request. It may have begun earlier.
+    Operation(operations::Id),
 }
 
 pub(super) fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
     Err(Stop::Refuse(refusal))
 }
 
-pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal> {
+pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Event, Refusal, Reply> {
     let has_directories = system::gate(view)?.feature_level >= DIRECTORIES_FEATURE_LEVEL;
+    let request = super::running::requested(command);
     match command {
         Command::Directories { app, command } => {
-            Draft::decide(view, ctx, app, |draft| draft.decide_directories(command))
+            Draft::decide(view, ctx, app, request, |draft| draft.decide_directories(command))
         }
         Command::Backups { app, command } if has_directories => {
-            Draft::decide(view, ctx, app, |draft| draft.decide_backups(command))
+            Draft::decide(view, ctx, app, request, |draft| draft.decide_backups(command))
         }
-        Command::GiveUp { app } if has_directories => Draft::decide(view, ctx, app, Draft::give_up),
-        Command::Gone { app, store } if has_directories => Draft::decide(view, ctx, app, |draft| {
+        Command::GiveUp { app } if has_directories => Draft::decide(view, ctx, app, request, Draft::give_up),
+        Command::Gone { app, store } if has_directories => Draft::decide(view, ctx, app, request, |draft| {
             if draft.data.as_ref().is_some_and(|data| data.store == *store) && !draft.is_busy() {
                 draft.drop_data(Event::Gone { app: app.clone() });
             }
@@ -222,7 +241,9 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             }
             Ok(Accepted::unchanged())
         }
-        Command::Backups { app, command } => backups::decide(view, ctx, app, command),
+        Command::Backups { app, command } => {
+            Ok(Accepted::events(backups::decide(view, ctx, app, command)?.events))
+        }
         Command::Found {
             app,
             store,

@@ -126,6 +126,10 @@ pub enum DirectoryCommand {
         since: Revision,
         node: NodeId,
     },
+    /// Unlike [`Undo`](DirectoryCommand::Undo), this does nothing once the operation has ended. From feature level 13 on.
+    Cancel {
+        operation: crate::operations::Id,
+    },
 }
 
 impl DirectoryCommand {
@@ -151,6 +155,7 @@ impl DirectoryCommand {
                 | Verify { .. }
                 | Recover { .. }
                 | AskForFullBackup
+                | Cancel { .. }
         )
     }
 }
@@ -230,6 +235,7 @@ impl Draft<'_> {
             } => self.begin_recovery(source, target, node),
             DirectoryCommand::Rebuild => self.rebuild(),
             DirectoryCommand::ChooseNode { since, node } => self.choose_node(since, node),
+            DirectoryCommand::Cancel { operation } => self.cancel(operation),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())

@@ -1,6 +1,6 @@
 //! The rows of one app's data, and the events that a command adds to them.
 
-use super::command::{Refusal, refuse};
+use super::command::{Refusal, Reply, refuse};
 use super::{
     BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Failure, Operation, backups,
     directories, get,
@@ -9,6 +9,7 @@ use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
 use crate::deployments::apps::{self, App, Name};
 use crate::deployments::instances::{self, Serving};
 use crate::log::system;
+use crate::operations::{self, Kind};
 use uuid::Uuid;
 
 pub(super) type Verdict<T = ()> = Result<T, Stop<Refusal>>;
@@ -29,8 +30,9 @@ impl<'a> Draft<'a> {
         view: &'a dyn View,
         ctx: &'a Context,
         app: &Name,
+        request: Option<Kind>,
         decide: impl FnOnce(&mut Self) -> Verdict,
-    ) -> Decision<Event, Refusal> {
+    ) -> Decision<Event, Refusal, Reply> {
         let group = apps::data_owner(view, app)?;
         if group != *app {
             return refuse(Refusal::InGroup {
@@ -48,7 +50,15 @@ impl<'a> Draft<'a> {
             events: Vec::new(),
         };
         decide(&mut draft)?;
-        Ok(Accepted::events(draft.events))
+        let operation = if draft.has_level(operations::FEATURE_LEVEL)? {
+            draft.record_operations(request)?
+        } else {
+            None
+        };
+        Ok(Accepted {
+            events: draft.events,
+            reply: operation.map(Reply::Operation),
+        })
     }
 
     pub(super) fn record(&mut self, event: DirectoryEvent) {

@@ -2,6 +2,7 @@ use super::types::*;
 use super::{BackupEvent, DirectoryEvent, backups, directory_event};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
+use crate::operations::{self, Subject};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -30,6 +31,8 @@ pub enum Event {
     Backups { app: Name, event: BackupEvent },
     /// Something happened to the app's directories.
     Directories { app: Name, event: DirectoryEvent },
+    /// An operation on the app's data began or ended.
+    Operation { app: Name, event: operations::Event },
 }
 
 impl Event {
@@ -41,6 +44,7 @@ impl Event {
             | Event::Awaited { app, .. }
             | Event::Backups { app, .. }
             | Event::Directories { app, .. }
+            | Event::Operation { app, .. }
             | Event::GivenUp { app } => app,
         }
     }
@@ -66,6 +70,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::Backups { app, event } => backups::evolve(txn, ctx, app, event)?,
         Event::Directories { app, event } => directory_event::evolve(txn, ctx, app, event)?,
+        Event::Operation { app, event } => operations::evolve(txn, ctx, &Subject::App(app.clone()), event)?,
         Event::Gone { app } | Event::GivenUp { app } => DATA.delete(txn, app),
         Event::Awaited { app, waits } => {
             let mut data = DATA.expect(txn, app)?;

@@ -27,6 +27,7 @@ mod members;
 mod nodes;
 mod restores;
 mod retention;
+mod running;
 mod stored;
 mod switch;
 mod types;
@@ -38,7 +39,7 @@ pub use backups::{
 };
 pub use check::broken_rules;
 pub(crate) use check::check;
-pub use command::{Command, Refusal, decide};
+pub use command::{Command, Refusal, Reply, decide};
 pub use coverage::Coverage;
 pub use directories::*;
 pub use directory_command::DirectoryCommand;
@@ -50,9 +51,10 @@ pub use load::{Imported, Load, LoadSource, LoadStep};
 pub use members::{member_ahead, nodes_of_other_members};
 pub use nodes::{
     NodeRecord, StrandedData, apps_on, deleted_apps_on, handover, interruptions, is_external, needed_nodes,
-    node_record, stranded,
+    node_record, stranded, unplaceable,
 };
 pub use retention::retained;
+pub use running::{Progress, progress, replacement};
 pub use stored::{
     Layout, PACKS_MAX, TaskFiles, backup_files, packs, release_expired, task_files, with_sizes,
 };

@@ -115,6 +115,22 @@ pub fn stranded(view: &dyn View, nodes: &BTreeSet<NodeId>) -> Result<Vec<Strande
     Ok(found)
 }
 
+/// The first of these apps whose data has no place on the `available` nodes, and how many nodes it requires.
+pub fn unplaceable(
+    view: &dyn View,
+    stranded: &[StrandedData],
+    available: usize,
+) -> Result<Option<(Name, usize)>, Fault> {
+    for data in stranded {
+        let group = addons::replication::working_group(view, &data.app)?;
+        let required = group.map_or(1, |(_, group)| group.members.len());
+        if required > available {
+            return Ok(Some((data.app.clone(), required)));
+        }
+    }
+    Ok(None)
+}
+
 /// The commands that empty a node which is about to be replaced, or `None` once no app data depends on it.
 pub fn handover(view: &dyn View, node: NodeId) -> Result<Option<Vec<crate::Command>>, Fault> {
     let stranded = stranded(view, &BTreeSet::from([node]))?;

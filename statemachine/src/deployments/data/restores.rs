@@ -81,6 +81,12 @@ impl Draft<'_> {
         self.reject_backups_after(self.default_backup());
         let chosen = backup.map_or(self.backups.kept.last(), |number| self.backups.get(number));
         let is_dump = chosen.is_some_and(|backup| backup.is_dump);
+        if let Some(backup) = chosen.filter(|it| it.is_dump).map(|it| it.number)
+            && self.has_level(SAFEGUARDS_FEATURE_LEVEL)?
+            && !self.declared()?.spec.backup.uses_dumps()
+        {
+            return self.refuse(|app| Refusal::DumpUnusable { app, backup });
+        }
         let purpose = Purpose::Restore { is_dump };
         self.advance(Operation::Unpack { purpose });
         Ok(())
@@ -319,7 +325,7 @@ impl Draft<'_> {
         self.record(DirectoryEvent::PacksDistrusted { through });
     }
 
-    fn ask_for_queued(&mut self) {
+    pub(super) fn ask_for_queued(&mut self) {
         if self.row.is_backup_queued {
             self.record(DirectoryEvent::BackupQueued(false));
             self.record_backups(BackupEvent::Asked);

@@ -199,6 +199,20 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
+    /// An operation on the app began or ended.
+    Operation {
+        /// The app's name.
+        app: String,
+        /// The operation's ID.
+        operation: u64,
+        /// The operation's kind, such as `restore`.
+        kind: String,
+        /// `running`, `succeeded`, `failed`, `canceled` or `superseded`.
+        state: String,
+        /// The failure reason, if any.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
     /// A node was drained and no longer runs apps.
     NodeDrained {
         /// The ID of the node.

@@ -1,0 +1,118 @@
+//! Stores and reads the records.
+
+use super::{Event, Id, Kind, Operation, Subject};
+use crate::core::{Context, Fault, Order, Page, Range, Table, Txn, View};
+use crate::{keys, recovery};
+use serde::{Deserialize, Serialize};
+
+/// How many ended operations of one kind are kept for each subject.
+pub const RETAINED: usize = 10;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Summary {
+    kind: Kind,
+    has_ended: bool,
+}
+
+pub(crate) const OPERATIONS: Table<u64, Operation> = Table::new(keys::OPERATIONS, "operations");
+pub(crate) const BY_SUBJECT: Table<(String, u64), Summary> =
+    Table::new(keys::SUBJECT_OPERATIONS, "subject operations");
+pub(crate) const LAST: Table<(), Id> = Table::new(keys::LAST_OPERATION, "last operation");
+
+pub fn get(view: &dyn View, id: Id) -> Result<Option<Operation>, Fault> {
+    OPERATIONS.get(view, &id.0)
+}
+
+pub fn newest_first(
+    view: &dyn View,
+    before: Option<Id>,
+    limit: usize,
+) -> Result<Page<(Id, Operation), Id>, Fault> {
+    let before = before.map(|id| id.0);
+    let page = OPERATIONS.page(view, Range::all(), Order::Descending, before.as_ref(), limit)?;
+    Ok(page.map(|(id, operation)| (Id(id), operation), Id))
+}
+
+/// Oldest first.
+fn of_subject(view: &dyn View, subject: &Subject) -> Result<Vec<(Id, Summary)>, Fault> {
+    let rows = BY_SUBJECT.list(view, &Range::within(&subject.to_string()), usize::MAX)?;
+    Ok(Vec::from_iter(rows.into_iter().map(|((_, id), it)| (Id(id), it))))
+}
+
+/// Oldest first.
+pub fn in_progress(view: &dyn View, subject: &Subject) -> Result<Vec<(Id, Kind)>, Fault> {
+    let running = of_subject(view, subject)?
+        .into_iter()
+        .filter(|(_, it)| !it.has_ended);
+    Ok(running.map(|(id, it)| (id, it.kind)).collect())
+}
+
+/// After a recovery, IDs skip as far as the revisions do, so that no client mistakes a new operation for its own.
+pub(crate) fn next_id(view: &dyn View) -> Result<Id, Fault> {
+    let last = LAST.get(view, &())?.map_or(0, |id| id.0);
+    let skipped = recovery::skips(view)?.into_keys().next_back().unwrap_or_default();
+    Ok(Id(last.max(skipped.0) + 1))
+}
+
+pub(crate) fn evolve(
+    txn: &mut Txn<'_>,
+    ctx: &Context,
+    subject: &Subject,
+    event: &Event,
+) -> Result<(), Fault> {
+    match event {
+        Event::Began { id, kind, facts } => {
+            let operation = Operation {
+                kind: *kind,
+                subject: subject.clone(),
+                actor: ctx.actor.clone(),
+                began_at: ctx.now,
+                end: None,
+                facts: facts.clone(),
+            };
+            put(txn, *id, &operation);
+            LAST.put(txn, &(), id);
+        }
+        Event::Ended {
+            id,
+            kind,
+            outcome,
+            facts,
+        } => {
+            let mut operation = OPERATIONS.expect(txn, &id.0)?;
+            operation.end = Some((ctx.now, outcome.clone()));
+            operation.facts.extend_from_slice(facts);
+            put(txn, *id, &operation);
+            let all = of_subject(txn, subject)?.into_iter().rev();
+            for (old, _) in all
+                .filter(|(_, it)| it.has_ended && it.kind == *kind)
+                .skip(RETAINED)
+            {
+                delete(txn, subject, old);
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Whoever gets the subject's name next must not see these records.
+pub(crate) fn forget(txn: &mut Txn<'_>, subject: &Subject) -> Result<(), Fault> {
+    for (id, _) in of_subject(txn, subject)? {
+        delete(txn, subject, id);
+    }
+    Ok(())
+}
+
+fn put(txn: &mut Txn<'_>, id: Id, operation: &Operation) {
+    let summary = Summary {
+        kind: operation.kind,
+        has_ended: operation.end.is_some(),
+    };
+    BY_SUBJECT.put(txn, &(operation.subject.to_string(), id.0), &summary);
+    OPERATIONS.put(txn, &id.0, operation);
+}
+
+fn delete(txn: &mut Txn<'_>, subject: &Subject, id: Id) {
+    BY_SUBJECT.delete(txn, &(subject.to_string(), id.0));
+    OPERATIONS.delete(txn, &id.0);
+}
