@@ -109,6 +109,7 @@ pub(crate) fn routes() -> Routes {
         machines::provisioning::routes,
         crate::log_drains::routes,
         crate::operations::routes,
+        deployments::trash::routes,
         machines::reboots::routes,
         machines::assets::routes,
         dns::zones::routes,

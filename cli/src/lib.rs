@@ -165,6 +165,9 @@ To back up or restore one part:
   a database        `onward addon backup APP KIND`, `onward addon restore APP KIND`
   the cluster       `onward cluster backup FILE`, `onward restore FILE --address IP`"))]
         Backup(backups::Command) => backups::run,
+        /// Restore deleted apps, previews and add-ons
+        #[command(subcommand, after_help = examples!["trash list", "trash restore shop", "trash empty 12"])]
+        Trash(deployments::trash::Command) => deployments::trash::run,
         /// Follow and cancel backups, restores and moves
         #[command(subcommand, visible_alias = "operations", after_help = examples![
             "operation list",
@@ -482,6 +485,11 @@ async fn suggest_name(session: &Session<'_>, result: Result) -> Result {
         return result;
     }
     for (kind, name) in &session.typed.names {
+        if matches!(kind, shell::Kind::App)
+            && let Some(advice) = deployments::trash::advice(session, name).await
+        {
+            return result.map_err(|failure| failure.and(&format!("\n{advice}")));
+        }
         if let Some(similar) = similar_name(session, *kind, name).await {
             let (noun, _) = kind.words();
             return result.map_err(|failure| failure.and(&format!("\ndid you mean {noun} `{similar}`?")));

@@ -46,7 +46,7 @@ fn the_packaged_configuration_shows_every_setting_and_its_default() {
     let skipped = [
         (
             "apps",
-            "data_dir driver docker_host registries_secret lost_after_s builds_kept memory_max_mib pids_max credential_teams disk_reserve_mib backup_quota_mib \
+            "data_dir driver docker_host registries_secret lost_after_s builds_kept trash_days memory_max_mib pids_max credential_teams disk_reserve_mib backup_quota_mib \
              base_images buildpacks_builder install_runtimes build_env addon_servers addon_images hooks_dir \
              pre_deploy_hook post_deploy_hook",
         ),

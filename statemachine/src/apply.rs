@@ -5,7 +5,7 @@ use crate::access::authorize;
 use crate::areas::{Command, Event, Refusal, Reply, decide, evolve};
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, Stop, Txn, View, codec};
-use crate::deployments::instances;
+use crate::deployments::{instances, trash};
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
@@ -263,6 +263,8 @@ fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, 
     crate::machines::provisioning::check_command(txn, command)
         .map_err(|stop| stop.map(Refusal::Provisioning))?;
     let mut accepted = decide(txn, ctx, command)?;
+    let trashed = trash::consequences(txn, command, &accepted.events)?;
+    accepted.events.extend(trashed);
     let follow_ups = follow_up::of(txn, command)?;
     evolve_all(txn, ctx, &accepted.events)?;
     for command in follow_ups {

@@ -89,6 +89,8 @@ areas! {
     Provisioning: machines::provisioning;
     /// The receivers of app, build, access and audit logs.
     LogDrains: log_drains;
+    /// Deleted apps and add-ons that can be restored.
+    Trash: deployments::trash;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -4,7 +4,7 @@
 use crate::Command;
 use crate::core::{Fault, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, data, instances};
+use crate::deployments::{addons, data, instances, trash};
 use crate::log::system;
 
 pub(crate) const FEATURE_LEVEL: u32 = 12;
@@ -41,7 +41,12 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
                 service.map(|it| data::DirectoryCommand::CloseChain.on(&it.app)),
             ))
         }
-        Command::Teams(command) => crate::teams::follow_ups(view, command),
+        Command::Apps(_) | Command::Trash(_) => trash::follow_ups(view, command),
+        Command::Teams(command) => Ok([
+            crate::teams::follow_ups(view, command)?,
+            trash::team_follow_ups(view, command)?,
+        ]
+        .concat()),
         _ => crate::machines::provisioning::follow_ups(view, command),
     }
 }

@@ -398,3 +398,16 @@ pub const OPERATIONS: u8 = 0xc5;
 pub const SUBJECT_OPERATIONS: u8 = 0xc6;
 /// The ID of the last operation, one row.
 pub const LAST_OPERATION: u8 = 0xc7;
+
+/// The entries of the trash, by ID.
+pub const TRASH: u8 = 0xc8;
+/// What each of them keeps, by ID.
+pub const TRASH_PARTS: u8 = 0xc9;
+/// The entries of each app, by (app, ID).
+pub const TRASH_OF_APPS: u8 = 0xca;
+/// The holders of files that entries need, by (holder, ID).
+pub const TRASH_HOLDERS: u8 = 0xcb;
+/// The ID of the last entry, one row.
+pub const LAST_TRASH_ENTRY: u8 = 0xcc;
+/// The add-ons that have not been ready since they returned from the trash, by (app, kind).
+pub const RESTORED_ADDONS: u8 = 0xcd;

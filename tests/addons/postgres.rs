@@ -72,6 +72,10 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
     let preview_server = service_app(&cluster, "shop-try");
     clone.git("push onward :try");
     is_gone(&cluster, &preview_server);
+    told(&cluster, "trash restore shop-try");
+    assert_eq!(sql_in_app(&cluster, "shop-try", "TABLE orders"), "7");
+    told(&cluster, "app delete shop-try --permanent --yes");
+    told(&cluster, "addon remove shop-try postgres --permanent --yes");
 
     let dump = cluster.dir.path().join("shop.dump").display().to_string();
     told(&cluster, &format!("addon export shop postgres {dump}"));
@@ -92,6 +96,10 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
     assert!(refusal.contains("addon import shop postgres"), "{refusal}");
     told(&cluster, &format!("addon import shop postgres {saved} --yes"));
 
+    let url = || cluster.ok(&["exec", "shop", "--", "printenv", "DATABASE_URL"]);
+    let former_url = url();
+    let last_backup = back_up(&cluster, "shop");
+
     // Only a confirmed `addon remove` deletes the data.
     let refusal = cluster.refusal(&["addon", "remove", "shop", "postgres", "--yes"]);
     assert!(refusal.contains("`needs`"), "{refusal}");
@@ -104,6 +112,17 @@ fn a_pushed_app_gets_a_database_and_its_preview_gets_another() {
     told(&cluster, "addon remove shop postgres --yes");
     is_gone(&cluster, &server);
     assert!(!told(&cluster, "secret list").contains("addon"));
+
+    // The app returns with the add-on that it had, which has a new password.
+    told(&cluster, "trash restore shop");
+    assert_eq!(sql_in_app(&cluster, "shop", "TABLE orders"), "7");
+    assert_ne!(url(), former_url);
+    sql(&cluster, "shop", "DELETE FROM orders");
+    told(
+        &cluster,
+        &format!("addon restore shop postgres {last_backup} --yes"),
+    );
+    assert_eq!(sql(&cluster, "shop", "TABLE orders"), "7");
 }
 
 #[test]

@@ -449,8 +449,17 @@ fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     });
 
     told(&cluster, "addon set shop postgres --replicas 3");
+    let rows = count(&cluster);
     told(&cluster, "app delete shop --yes");
     told(&cluster, "addon remove shop postgres --yes");
+    told(&cluster, "trash restore shop --no-deploy");
+    whole(&cluster);
+    assert_eq!(count(&cluster), rows);
+
+    told(&cluster, "app delete shop --yes");
+    told(&cluster, "addon remove shop postgres --yes");
+    assert!(!directories().is_empty());
+    told(&cluster, "trash empty --all --yes");
     eventually("all data is deleted", || directories().is_empty());
 }
 

@@ -11,6 +11,38 @@ fn addon(server: &Server, app: &str) -> serde_json::Value {
 }
 
 #[test]
+fn the_trash_changes_the_password_of_an_external_addon_and_removes_it_when_emptied() {
+    let (site, server) = Site::start();
+    site.install(
+        "hooks/addons/mail",
+        "echo \"$1 $ADDON_PASSWORD\" >>SITE/calls; echo URL=x",
+    );
+    said(&server.run("secret put admin", "smtp://admin"));
+    server.ok(r#"settings set apps.addon_servers={mail="admin"}"#);
+    let last_ensure = || {
+        site.recorded("calls")
+            .lines()
+            .rfind(|it| it.starts_with("ensure"))
+            .map(str::to_owned)
+    };
+    let mut passwords = std::collections::BTreeSet::new();
+    for line in [
+        "addon add shop mail",
+        "addon remove shop mail --yes",
+        "trash restore shop mail",
+    ] {
+        server.ok(line);
+        assert!(passwords.insert(last_ensure()), "`{line}` keeps the password");
+    }
+    server.ok("addon remove shop mail --yes");
+    assert!(!site.recorded("calls").contains("remove"));
+    server.ok("trash empty --all --yes");
+    eventually("the add-on is removed from its server", || {
+        site.recorded("calls").contains("remove")
+    });
+}
+
+#[test]
 fn a_drill_withholds_credentials_and_its_removals_stay_paused_when_it_ends() {
     let (site, original) = Site::start();
     // A mail relay needs no service app.
@@ -31,7 +63,7 @@ fn a_drill_withholds_credentials_and_its_removals_stay_paused_when_it_ends() {
     assert_eq!(drill.created["ca_kept"], true);
     refused(&drill.run("app start shop", ""), "are withheld");
     for app in ["shop", "wiki"] {
-        drill.ok(&format!("addon remove {app} mail --yes --no-wait"));
+        drill.ok(&format!("addon remove {app} mail --permanent --yes --no-wait"));
         eventually("the removal has failed", || {
             addon(&drill, app).to_string().contains("withheld")
         });

@@ -207,12 +207,25 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
         "the name conflicts with the existing ref",
     );
 
-    // With the app goes its repository.
-    told(&cluster, "app delete shop --yes");
-    is_gone(&cluster, "shop");
-    eventually("the repository is gone", || {
-        told(&cluster, "event list -o json").contains("dropped")
-    });
+    // With the app goes its repository, and returns with it from the trash.
+    let refs = clone.git("ls-remote onward");
+    told(&cluster, "rollback shop");
+    let served = page(&cluster, "shop.test");
+    assert_ne!(served, "three -");
+    let delete = |times| {
+        told(&cluster, "app delete shop --yes");
+        is_gone(&cluster, "shop");
+        eventually("the repository is gone", || {
+            told(&cluster, "event list -o json").matches("dropped").count() == times
+        });
+    };
+    delete(1);
+    told(&cluster, "trash restore shop");
+    assert_eq!(
+        (clone.git("ls-remote onward"), page(&cluster, "shop.test")),
+        (refs, served)
+    );
+    delete(2);
     clone.git("rm -q Procfile app.py");
     clone.commit("four");
     clone.refused("push onward main", "cannot detect how to run the app");

@@ -65,7 +65,12 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
     );
     refused(&blue.run("logs shop"), "app `blue--shop` not found");
     for line in ["app list", "secret list", "team list -o wide", "status"] {
-        let shown = blue.ok(line);
+        // `status` fails while the cluster has any alarm, such as one about a slow disk.
+        let shown = if line == "status" {
+            status_text(&blue.run(line))
+        } else {
+            blue.ok(line)
+        };
         assert!(
             !shown.contains("shop") && !shown.contains("key"),
             "{line}: {shown}"

@@ -16,6 +16,7 @@ mod releases;
 mod restores;
 mod shop;
 mod sites;
+mod trash;
 
 use crate::support::command::words;
 use crate::support::{Cluster, Node, eventually};

@@ -53,7 +53,7 @@ endpoints! {
     ADDON_CONFIGURE => configure, Named(Write, App), writes, query<AddAddon>, body<AddonOptions>, done;
     /// Change the major version of an add-on's server
     ADDON_UPGRADE => upgrade, Named(Write, App), writes, body<UpgradeAddon>, done;
-    /// Delete an add-on with its data and backups
+    /// Move an add-on to the trash, with its data and backups
     ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
 }
 
@@ -80,6 +80,8 @@ query! {
         confirm: Option<String>,
         /// Remove the add-on without contacting its external server, which keeps the database.
         abandon: Option<bool>,
+        /// Delete its data and backups immediately, instead of keeping them in the trash.
+        permanent: Option<bool>,
     }
 }
 
@@ -335,20 +337,28 @@ async fn remove(
     app: App,
     Path((name, kind)): Path<(String, String)>,
     call: Call,
-    Params(RemoveAddon { confirm, abandon }): Params<RemoveAddon>,
+    Params(RemoveAddon {
+        confirm,
+        abandon,
+        permanent,
+    }): Params<RemoveAddon>,
 ) -> Answer {
     if confirm.is_none_or(|confirm| app.stored_app(&confirm) != name) {
         return Err(QUERY_INVALID
             .because("removing an add-on deletes its data; set the `confirm` parameter to the app's name"));
     }
-    let command = addons::Command::Remove {
-        id: Id {
-            app: Name(name),
-            kind,
-        },
-        abandon: abandon.unwrap_or(false),
+    let id = Id {
+        app: Name(name),
+        kind,
     };
-    app.propose(call, Command::Addons(command)).await?.answer()
+    let command = Command::Addons(addons::Command::Remove {
+        id: id.clone(),
+        abandon: abandon.unwrap_or(false),
+    });
+    if permanent == Some(true) {
+        return super::trash::bypass(&app, call, command, &id.app, Some(&id.kind)).await;
+    }
+    app.propose(call, command).await?.answer()
 }
 
 impl ConvertFrom<AddonOptions> for addons::Options {
@@ -396,6 +406,7 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),
             addons::Event::Removing { .. } => ("removing", None),
             addons::Event::Removed { .. } => ("removed", None),
+            addons::Event::Restored { .. } => ("restored", None),
         };
         Event::Addon {
             app: app.0,

@@ -22,6 +22,7 @@ pub(crate) mod pools;
 pub(crate) mod pushes;
 pub(crate) mod registry;
 pub(crate) mod releases;
+pub(crate) mod trash;
 
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
@@ -56,6 +57,7 @@ happens_to_app!(
     log::instances::Event,
     log::jobs::Event,
     log::pushes::Event,
+    log::trash::Event,
     log::releases::Event
 );
 

@@ -33,6 +33,7 @@ mod strangers;
 mod streams;
 mod summary;
 mod timeline;
+mod trash;
 mod writes;
 
 use crate::{Dependencies, Limits, router};

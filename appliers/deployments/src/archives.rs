@@ -4,7 +4,7 @@ use onward_node::Freshness;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner_builds::Builds;
 use onward_servers_registry::holds::{self, Part};
-use onward_statemachine::deployments::{apps, data, instances, releases};
+use onward_statemachine::deployments::{apps, data, instances, releases, trash};
 use onward_statemachine::files::{self, Digest};
 use onward_statemachine::{Command, Fault, Outcome, View, teams};
 use std::collections::BTreeSet;
@@ -49,15 +49,21 @@ async fn release(pass: &Pass) -> Result<(), PassError> {
     }
     let holders = pass.read(|view| files::holders(view, data::HOLDERS));
     for app in BTreeSet::from_iter(holders.iter().filter_map(|holder| teams::app_of_holder(holder))) {
-        // The state is read again for each batch, because a backup may begin meanwhile, with the content of an expired one.
-        let next = |view: &dyn View| match data::backups(view, &app)?.asked {
-            Some(_) => Ok(None),
-            None => Ok(data::release_expired(view, &app)?.pop()),
-        };
-        while let Some(command) = pass.read(next) {
-            if let Outcome::Refused { refusal, .. } = pass.propose(command).await? {
-                return Err(refusal.into());
-            }
+        release_backups(pass, &app).await?;
+    }
+    Ok(())
+}
+
+/// Releases the files that none of an app's backups needs.
+pub(crate) async fn release_backups(pass: &Pass, app: &apps::Name) -> Result<(), PassError> {
+    // The state is read again for each batch, because a backup may begin meanwhile, with the content of an expired one.
+    let next = |view: &dyn View| match data::backups(view, app)?.asked {
+        Some(_) => Ok(None),
+        None => Ok(data::release_expired(view, app)?.pop()),
+    };
+    while let Some(command) = pass.read(next) {
+        if let Outcome::Refused { refusal, .. } = pass.propose(command).await? {
+            return Err(refusal.into());
         }
     }
     Ok(())
@@ -82,7 +88,7 @@ fn unneeded(view: &dyn View) -> Result<Vec<String>, Fault> {
             needed.extend([Part::Manifest, Part::Blobs].map(|part| holds::holder(&app, &build, part)));
         }
     }
-    let mut holders = files::holders(view, apps::ARCHIVE_HOLDERS)?;
+    let mut holders = trash::unkept_holders(view, apps::ARCHIVE_HOLDERS)?;
     // In reverse, an image loses its manifest before its blobs, so it never appears complete without them.
     holders.extend(files::holders(view, holds::PREFIX)?.into_iter().rev());
     holders.retain(|holder| !needed.contains(holder) && !busy.iter().any(|app| holder.starts_with(app)));

@@ -7,6 +7,7 @@ use crate::link::{ReplicaLink, batches};
 use crate::scheduler::{LostAfter, Scheduler};
 use crate::snapshot::Snapshots;
 use crate::teams::TeamLifeCycle;
+use crate::trash::TrashCleanup;
 use onward_node::applier::drive;
 use onward_node::{Agents, Commands, Files, Live, Members, NodeContext};
 use onward_runner::Link;
@@ -32,6 +33,7 @@ pub struct Appliers {
     pub(crate) scheduler: Scheduler,
     pub(crate) liveness: AgentLiveness,
     addons: Addons,
+    trash: TrashCleanup,
     expiry: store::Expiry,
     context: NodeContext,
 }
@@ -89,16 +91,17 @@ impl ControlPlane {
             self.config.clone(),
             liveness.unresponsive(),
         );
-        let operations = Operations {
+        let operations = Arc::new(Operations {
             config: self.config.clone(),
             agents: self.agents.clone(),
             files: Arc::clone(&self.files),
             commands,
             host,
-        };
+        });
         Appliers {
             scheduler,
             liveness,
+            trash: TrashCleanup(Arc::clone(&operations)),
             addons: Addons::new(operations, Arc::clone(reader)),
             expiry: store::Expiry::new(Arc::clone(&self.databases)),
             context: self.context.clone(),
@@ -115,6 +118,7 @@ impl Appliers {
             Box::pin(drive(self.liveness, context.clone())),
             Box::pin(drive(self.addons, context.clone())),
             Box::pin(drive(self.expiry, context.clone())),
+            Box::pin(drive(self.trash, context.clone())),
             Box::pin(drive(TeamLifeCycle, context)),
         );
     }

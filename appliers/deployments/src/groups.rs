@@ -15,7 +15,7 @@ pub(crate) struct Services {
     pub(crate) all_serve: bool,
     /// Why one of them does not start again.
     pub(crate) failure: Option<String>,
-    /// Whether the group's last rollout succeeded.
+    /// Whether the group's last rollout succeeded, or had no chance to run on its present data.
     pub(crate) are_deployed: bool,
 }
 
@@ -36,6 +36,9 @@ impl Services {
                 && member.rollout.is_none()
                 && jobs::running(view, &member.app)?.is_empty();
         }
+        let replaced = data::directories(view, group)?.replaced;
+        let is_outdated =
+            |it: &instances::Rollout| it.step.is_end() && it.modified < replaced && serving.release.is_some();
         Ok(Some(Services {
             are_idle,
             any_serves: members.iter().any(|member| !member.serving.active.is_empty()),
@@ -44,7 +47,7 @@ impl Services {
                 .iter()
                 .find_map(|member| member.restart_failure()?.failure()),
             are_deployed: instances::rollout(view, group, serving.last_rollout)?
-                .is_some_and(|it| it.step == Step::Done),
+                .is_some_and(|it| it.step == Step::Done || is_outdated(&it)),
         }))
     }
 }

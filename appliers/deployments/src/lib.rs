@@ -29,6 +29,7 @@ mod teams;
 mod testing;
 #[cfg(test)]
 mod tests;
+mod trash;
 
 pub use addons::store::Store as DatabaseKeys;
 pub use addons::store::keys::{Conditions, Key};

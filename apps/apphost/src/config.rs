@@ -121,6 +121,9 @@ pub struct Apps {
     /// How many builds of each app a node keeps, beside those that run.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub builds_kept: Option<u32>,
+    /// How many days deleted apps stay in the trash. The state machine reads it from the site's settings.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub trash_days: Option<u32>,
     /// The maximum memory of each replica, in MiB; unlimited by default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub memory_max_mib: Option<u32>,

@@ -38,6 +38,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
             "domain",
             "addon",
             "backup",
+            "trash",
             "rollback",
             "compose",
             "promote",

@@ -57,7 +57,7 @@ commands! {
         Hook(Name) => hook,
         /// Delete an app
         ///
-        /// Stops the app, and deletes its settings, releases and backups. Its data directory and add-ons remain.
+        /// Stops the app, and moves its settings and backups to the trash. Its data directory and add-ons remain.
         #[command(visible_alias = "rm", after_help = examples!["app delete hello --yes"])]
         Delete(Delete) => delete,
         /// Start an app
@@ -159,6 +159,9 @@ pub struct Delete {
     /// Delete the app even if its data directory is unavailable, so that its backups are the only copy
     #[arg(long)]
     delete_last_copy: bool,
+    /// Delete its settings and backups immediately, instead of keeping them in the trash
+    #[arg(long)]
+    permanent: bool,
 }
 
 /// Arguments of `app stop`.
@@ -315,16 +318,26 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
             .map(|pool| format!("its data is lost when node pool {pool} terminates the machine")),
         None => None,
     };
+    let verb = if arguments.permanent {
+        "permanently delete"
+    } else {
+        "delete"
+    };
     let warning = loss.as_ref().map(|loss| format!(" ({loss})")).unwrap_or_default();
     session
         .output
-        .confirm(&format!("delete app {app}{with}{warning}"), yes)?;
+        .confirm(&format!("{verb} app {app}{with}{warning}"), yes)?;
     let addons = if parent.is_none() {
         addons::of_app(session, &app).await
     } else {
         Vec::new()
     };
-    let done = if arguments.delete_last_copy {
+    let done = if arguments.permanent {
+        session
+            .client
+            .app_delete_permanently(&app, arguments.delete_last_copy, expect)
+            .await?
+    } else if arguments.delete_last_copy {
         session.client.app_delete_last_copy(&app, expect).await?
     } else {
         session.client.app_delete(&app, expect).await?
@@ -340,6 +353,7 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
             ),
         }
     })?;
+    super::trash::show_undo(session, &app, None, done.revision).await;
     for addon in addons {
         let kind = printable(&addon.addon);
         session.output.message(&format!(

@@ -30,6 +30,7 @@ mod single_file;
 mod tables;
 mod tasks;
 pub(crate) mod top;
+pub(crate) mod trash;
 mod upload;
 
 pub(crate) use declare::without_repeated_source;

@@ -208,10 +208,11 @@ pub(super) async fn cancel_and_wait(session: &mut Session<'_>, id: u64) -> Resul
         )));
     }
     session.output.done(&found, |found| {
-        format!(
-            "canceled {}; the app keeps its previous data",
-            title(&found.value)
-        )
+        let effect = match found.value.kind.as_str() {
+            "backup" | "verification" => "",
+            _ => "; the app restarts on its previous data",
+        };
+        format!("canceled {}{effect}", title(&found.value))
     })
 }
 

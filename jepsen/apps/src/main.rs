@@ -142,7 +142,7 @@ impl Options {
         );
         let rate = (passed * u64::from(self.steps)) as f64 * 60.0 / seconds / threads as f64;
         println!(
-            "{passed} seeds passed and {failed} failed in {seconds:.1} s: {rate:.0} steps per minute and core"
+            "# {passed} seeds passed and {failed} failed in {seconds:.1} s: {rate:.0} steps per minute and core"
         );
         failed
     }
@@ -168,6 +168,9 @@ impl Options {
                 plan.seed,
                 violation.to_string().replace('\n', " ")
             );
+            for known in self.include.iter().filter_map(ValueEnum::to_possible_value) {
+                report += &format!("# Replay it with `--include {}`.\n", known.get_name());
+            }
             report += &if is_shrunk {
                 format!("{plan}\n")
             } else {

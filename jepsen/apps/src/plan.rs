@@ -138,7 +138,11 @@ impl Plan {
                     )
                 })?,
                 target: Target::parse(target).with_context(|| {
-                    format!("unknown target `{target}`; use an app, `host-N`, `leader` or `site`")
+                    let apps = Workload::ALL.map(Workload::name).join(", ");
+                    format!(
+                        "unknown target `{target}`; use {apps}, host-0 to host-{}, leader or site",
+                        HOSTS - 1
+                    )
                 })?,
                 choice: number(choice)?.try_into()?,
             }),
@@ -153,7 +157,9 @@ impl Target {
         match text {
             "site" => Some(Target::Site),
             "leader" => Some(Target::Leader),
-            _ if let Some(host) = text.strip_prefix("host-") => host.parse().ok().map(Target::Host),
+            _ if let Some(host) = text.strip_prefix("host-") => {
+                host.parse().ok().filter(|host| *host < HOSTS).map(Target::Host)
+            }
             _ => Workload::ALL
                 .into_iter()
                 .find(|it| it.name() == text)

@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::host::Host;
 use crate::host::copier::Archive;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::trash;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Fault, Millis, View};
 use rand::rngs::ChaCha8Rng;
@@ -43,6 +44,8 @@ pub struct State {
     pub files: BTreeMap<Digest, Archive>,
     /// By the app that owns the data.
     pub ledgers: BTreeMap<Name, Ledger>,
+    /// The ledgers of the previews and databases in the trash, as of their deletion.
+    pub trashed: BTreeMap<trash::Id, (Name, Ledger)>,
     pub last_write: u32,
     pub excluded: BTreeSet<KnownFault>,
     /// The first one.
@@ -62,6 +65,7 @@ impl Site {
             hosts: Vec::new(),
             files: BTreeMap::new(),
             ledgers: BTreeMap::new(),
+            trashed: BTreeMap::new(),
             last_write: 0,
             excluded,
             violation: None,

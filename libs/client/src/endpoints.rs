@@ -139,6 +139,9 @@ declare! {
     OPERATION_LIST = GET "/v1/operations";
     OPERATION_GET = GET "/v1/operations/{id}";
     OPERATION_CANCEL = POST "/v1/operations/{id}/cancel";
+    TRASH_LIST = GET "/v1/trash";
+    TRASH_RESTORE = POST "/v1/trash/{id}/restore";
+    TRASH_DISCARD = DELETE "/v1/trash/{id}";
     NODE_DATA = GET "/v1/nodes/{node}/data";
     NODE_EVACUATE = POST "/v1/nodes/{node}/evacuate";
 

@@ -167,6 +167,9 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// Number of [builds](../guides/builds.md) (images or directories) that each server retains per app for fast
     /// rollbacks.
     "apps.builds_kept": Number = "5";
+    /// Number of days for which deleted apps, previews and add-ons stay in the [trash](../guides/trash.md). 0 makes every
+    /// deletion permanent, and empties the trash.
+    "apps.trash_days": Number = "7";
     /// [Memory limit](../guides/scaling.md) for each app replica, in MiB.
     "apps.memory_max_mib": Number, or "unlimited";
     /// Maximum number of processes per app replica. In a container, threads also count.

@@ -20,6 +20,7 @@ pub mod pools;
 pub mod pushes;
 pub(crate) mod references;
 pub mod releases;
+pub mod trash;
 
 use crate::core::{Context, Fault, Revision, Table, Txn, View};
 use crate::keys;

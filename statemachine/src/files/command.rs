@@ -222,7 +222,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             }
         }
         Command::Release { holder } => {
-            if held(view, holder)?.is_empty() {
+            if held(view, holder)?.is_empty() || crate::deployments::trash::keeps(view, holder)? {
                 return Ok(Accepted::unchanged());
             }
             Event::Released {

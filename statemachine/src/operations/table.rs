@@ -47,11 +47,9 @@ pub fn in_progress(view: &dyn View, subject: &Subject) -> Result<Vec<(Id, Kind)>
     Ok(running.map(|(id, it)| (id, it.kind)).collect())
 }
 
-/// After a recovery, IDs skip as far as the revisions do, so that no client mistakes a new operation for its own.
 pub(crate) fn next_id(view: &dyn View) -> Result<Id, Fault> {
     let last = LAST.get(view, &())?.map_or(0, |id| id.0);
-    let skipped = recovery::skips(view)?.into_keys().next_back().unwrap_or_default();
-    Ok(Id(last.max(skipped.0) + 1))
+    Ok(Id(last.max(recovery::last_skip(view)?.0) + 1))
 }
 
 pub(crate) fn evolve(

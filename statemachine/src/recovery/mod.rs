@@ -22,6 +22,7 @@ pub(crate) use drill::{check_command, suspends_token};
 pub use drill::{drill, is_drill, withheld_addon, withholds_secret};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub(crate) use query::last_skip;
 pub use query::{Lost, builtin_serial, check_revision, is_paused, last, paused, skipped_before, skips};
 pub(crate) use query::{check, count};
 pub(crate) use types::TABLES;

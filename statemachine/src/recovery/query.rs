@@ -33,6 +33,12 @@ pub fn skips(view: &dyn View) -> Result<BTreeMap<Revision, Revision>, Fault> {
     Ok(skips)
 }
 
+/// The revision at which the cluster continued after its last recovery; 0 without one. Counters skip to it, so that no ID of
+/// the lost part of the log is used again.
+pub(crate) fn last_skip(view: &dyn View) -> Result<Revision, Fault> {
+    Ok(skips(view)?.into_keys().next_back().unwrap_or_default())
+}
+
 pub fn check_revision(view: &dyn View, revision: Revision) -> Result<Result<(), Lost>, Fault> {
     let next = skips(view)?
         .into_iter()

@@ -1,7 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, data, pushes, references};
+use crate::deployments::{addons, data, pushes, references, trash};
 use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
@@ -58,11 +58,11 @@ pub fn app_of_holder(holder: &str) -> Option<Name> {
     Some(Name(rest.split_once('/')?.0.to_owned()))
 }
 
-/// The holders of an app's archives, backups and repository.
+/// The holders of an app's archives, backups and repository, except those in the trash.
 pub fn holders_of(view: &dyn View, app: &Name) -> Result<Vec<String>, Fault> {
     let mut holders = Vec::new();
     for prefix in HOLDERS {
-        holders.extend(files::holders(view, &format!("{prefix}{app}/"))?);
+        holders.extend(trash::unkept_holders(view, &format!("{prefix}{app}/"))?);
     }
     Ok(holders)
 }

@@ -26,6 +26,8 @@ query! {
     Deletion {
         /// Delete the app even if its data directory is unavailable, so that its backups are the only copy.
         last_copy: Option<bool>,
+        /// Delete its settings and backups immediately, instead of keeping them in the trash.
+        permanent: Option<bool>,
     }
 }
 
@@ -44,7 +46,7 @@ endpoints! {
     APP_SET => set,
         Named(Write, App), writes_if_match, query<SetApp>, body<Spec>, answer<Configured>;
 
-    /// Delete an app and its backups, after its instances have stopped
+    /// Move an app and its backups to the trash, after its instances have stopped
     APP_DELETE => delete,
         Named(Write, App), writes_if_match, query<Deletion>, done;
 
@@ -232,13 +234,17 @@ async fn delete(
     OptionalParams(deletion): OptionalParams<Deletion>,
     Conditional { call, expect }: Conditional,
 ) -> Answer {
-    let name = Name(name);
-    let command = if deletion.last_copy == Some(true) {
+    let deleted = Name(name);
+    let name = deleted.clone();
+    let command = AnyCommand::Apps(if deletion.last_copy == Some(true) {
         apps::Command::DeleteLastCopy { name, expect }
     } else {
         apps::Command::Delete { name, expect }
-    };
-    app.propose(call, AnyCommand::Apps(command)).await?.answer()
+    });
+    if deletion.permanent == Some(true) {
+        return crate::deployments::trash::bypass(&app, call, command, &deleted, None).await;
+    }
+    app.propose(call, command).await?.answer()
 }
 
 async fn start(app: App, Path(name): Path<String>, Conditional { call, expect }: Conditional) -> Answer {

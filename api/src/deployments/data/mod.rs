@@ -142,6 +142,7 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::BaseAdded(base) => ("recoverable", Some(base.backup)),
         DirectoryEvent::WalArchived(_) => ("log_archived", None),
         DirectoryEvent::PacksDistrusted { .. } => ("full_backup_due", None),
+        DirectoryEvent::Unshelved(_) => ("restored_from_trash", None),
         DirectoryEvent::Rebuilding => ("rebuilding", None),
         DirectoryEvent::ChainClosed => ("log_ended", None),
         DirectoryEvent::WalExpired { .. } => ("log_expired", None),

@@ -19,7 +19,7 @@ mod verify;
 
 pub(crate) use host::LocalHost;
 pub use host::{AddonHost, HookInput};
-pub(crate) use operations::Operations;
+pub(crate) use operations::{Operations, delete_copy};
 pub(crate) use orphans::Orphans;
 pub(crate) use variables::{Sources, readiness};
 
@@ -46,9 +46,9 @@ pub(crate) struct Addons {
 }
 
 impl Addons {
-    pub(crate) fn new(operations: Operations, reader: Arc<dyn Reader>) -> Self {
+    pub(crate) fn new(operations: Arc<Operations>, reader: Arc<dyn Reader>) -> Self {
         Addons {
-            operations: Arc::new(operations),
+            operations,
             reader,
             snapshot: Snapshot::default(),
             deploying: Deploying::default(),

@@ -102,6 +102,46 @@ impl Operations {
         Ok(())
     }
 
+    /// Deletes the database of an add-on in the trash from its external server.
+    pub(crate) async fn drop_database(
+        &self,
+        pass: &Pass,
+        id: &addons::Id,
+        row: &Addon,
+        options: &addons::Options,
+    ) -> Result<(), String> {
+        let Some(service) = row.service.as_ref().filter(|it| it.is_external()) else {
+            return Ok(());
+        };
+        let operation = Operation {
+            node: self,
+            pass,
+            task: &Task {
+                id: id.clone(),
+                requested: row.requested,
+                action: Action::Drop,
+            },
+            row: row.clone(),
+            configuration: addons::Configuration {
+                applied: options.clone(),
+                ..addons::Configuration::default()
+            },
+        };
+        operation
+            .run_external("remove", service, &new_credentials())
+            .await
+            .map(drop)
+    }
+
+    pub(crate) async fn delete_data(&self, pass: &Pass, app: apps::Name) -> Result<(), CallError> {
+        if let Some(data) = pass.read(|view| data::get(view, &app))
+            && let Some(agents) = self.remote(pass, data.node)
+        {
+            return agents.delete_data(data.node, app).await;
+        }
+        self.host.delete_data(app).await
+    }
+
     /// The connection to `node`, unless that is this server.
     fn remote(&self, pass: &Pass, node: NodeId) -> Option<&dyn Agents> {
         self.agents.as_deref().filter(|_| node != pass.status.node)
@@ -170,6 +210,13 @@ impl Operations {
     }
 }
 
+pub(crate) fn delete_copy(pass: &Pass, app: &apps::Name, copy: &data::Directory) -> Command {
+    let is_member = pass.status.servers().any(|it| it.id == copy.node);
+    let has_left = !is_member && pass.read(|view| agents::get(view, copy.node)).is_none();
+    let id = copy.id();
+    data::DirectoryCommand::Delete { id, has_left }.on(app)
+}
+
 fn give_up(app: &apps::Name) -> Command {
     Command::AppData(data::Command::GiveUp { app: app.clone() })
 }
@@ -198,14 +245,16 @@ impl Operation<'_> {
             (Action::Remove, _) => vec![Command::Addons(addons::Command::Remove { id, abandon: false })],
             (Action::Assign, _) => self.assign().await?,
             (Action::Forget, None) => vec![self.report(Report::Removed)],
-            (Action::Forget, Some(service)) => {
+            (Action::Forget | Action::MoveToTrash, Some(service)) => {
                 let mut commands = vec![
                     self.report(Report::Removed),
                     Command::Secrets(secrets::Command::Discard {
                         name: service.secret(),
                     }),
                 ];
-                commands.extend(self.delete_directories(&service.app));
+                if self.task.action == Action::Forget {
+                    commands.extend(self.delete_directories(&service.app));
+                }
                 commands
             }
             (Action::Dissolve, Some(service)) => {
@@ -263,12 +312,16 @@ impl Operation<'_> {
                 self.run_external("remove", service, &credentials).await?;
                 vec![self.report(Report::Dropped)]
             }
+            (Action::Lock, Some(service)) => {
+                self.run_external("ensure", service, &new_credentials()).await?;
+                vec![self.report(Report::Dropped)]
+            }
             (Action::DeleteService, Some(service)) => vec![Command::Apps(apps::Command::Delete {
                 name: service.app.clone(),
                 expect: None,
             })],
             (Action::DeleteData, Some(service)) => {
-                let deleted = self.delete_data(service.app.clone()).await;
+                let deleted = self.node.delete_data(self.pass, service.app.clone()).await;
                 deleted.map_err(|error| format!("cannot delete the data directory: {error}"))?;
                 vec![give_up(&service.app)]
             }
@@ -284,12 +337,8 @@ impl Operation<'_> {
     fn delete_directories(&self, app: &apps::Name) -> Vec<Command> {
         let data = self.pass.read(|view| data::get(view, app));
         let mut commands = Vec::from_iter(data.map(|_| give_up(app)));
-        for copy in self.pass.read(|view| data::directories(view, app)).copies {
-            let is_member = self.pass.status.servers().any(|it| it.id == copy.node);
-            let has_left = !is_member && self.pass.read(|view| agents::get(view, copy.node)).is_none();
-            let id = copy.id();
-            commands.push(data::DirectoryCommand::Delete { id, has_left }.on(app));
-        }
+        let copies = self.pass.read(|view| data::directories(view, app)).copies;
+        commands.extend(copies.iter().map(|copy| delete_copy(self.pass, app, copy)));
         commands
     }
 
@@ -299,15 +348,6 @@ impl Operation<'_> {
             requested: self.task.requested,
             report,
         })
-    }
-
-    async fn delete_data(&self, app: apps::Name) -> Result<(), CallError> {
-        if let Some(data) = self.pass.read(|view| data::get(view, &app))
-            && let Some(agents) = self.node.remote(self.pass, data.node)
-        {
-            return agents.delete_data(data.node, app).await;
-        }
-        self.node.host.delete_data(app).await
     }
 
     pub(super) fn hook(&self) -> Result<AddonHook, String> {

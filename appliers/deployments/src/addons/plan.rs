@@ -9,6 +9,7 @@ use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::changes::{Cursor, PerApp};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
+use onward_statemachine::deployments::trash;
 use onward_statemachine::{Fault, Millis, NodeId, Revision, View, recovery, secrets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -48,6 +49,8 @@ struct Entry {
     /// Whether it has a group and should not, or the reverse.
     needs_regrouping: bool,
     retired: Vec<RetiredMember>,
+    /// Whether it is being removed into the trash, which keeps its data.
+    is_trashed: bool,
 }
 
 #[derive(Debug)]
@@ -186,6 +189,8 @@ impl Entry {
             None => None,
         };
         let mut entry = Entry {
+            is_trashed: row.is_removing()
+                && trash::filling(view, &trash::Subject::Addon(id.clone()))?.is_some(),
             id,
             row,
             owner,
@@ -286,9 +291,13 @@ pub(super) enum Action {
     Remove,
     /// Run `remove` on an external server.
     Drop,
+    /// Replace the password on an external server with one that nobody knows. The trash keeps the database.
+    Lock,
     DeleteService,
     DeleteData,
     Forget,
+    /// As `Forget`, without deleting any directory.
+    MoveToTrash,
     Dissolve,
     ReportPatroniFailure,
     DeleteMember(Name),
@@ -299,9 +308,13 @@ pub(super) enum Action {
 impl fmt::Display for Task {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match self.action {
-            Action::Remove | Action::Drop | Action::DeleteService | Action::DeleteData | Action::Forget => {
-                "removing"
-            }
+            Action::Remove
+            | Action::Drop
+            | Action::Lock
+            | Action::DeleteService
+            | Action::DeleteData
+            | Action::Forget
+            | Action::MoveToTrash => "removing",
             Action::Load(_) => "restoring",
             Action::Verify(_) => "verifying a backup of",
             _ => "preparing",
@@ -347,6 +360,7 @@ fn retirement(entry: &Entry, member: &RetiredMember) -> Option<Action> {
     match member.is_deleting {
         _ if !is_removing && active.is_none_or(|it| it.since <= member.row.after) => None,
         Some(is_deleting) => (!is_deleting).then_some(Action::DeleteMember(app)),
+        None if entry.is_trashed => None,
         None => {
             (is_removing || member.row.is_redundant || !member.has_data).then_some(Action::ForgetMember(app))
         }
@@ -357,7 +371,7 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
     let service = entry.row.service.as_ref()?;
     if entry.row.is_removing() {
         let has_data = acts_for(entry.data.as_ref()?.node);
-        return (has_data && entry.service_app.is_none()).then_some(Action::DeleteData);
+        return (has_data && entry.service_app.is_none() && !entry.is_trashed).then_some(Action::DeleteData);
     }
     let active = entry.service_app.as_ref()?.active.as_ref()?;
     if !acts_for(active.node) {
@@ -390,11 +404,14 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
     let row = &entry.row;
     let age_ms = now.since(row.requested_at);
     if let State::Removing { is_on_server } = row.state {
+        let is_pending = |member: &RetiredMember| !entry.is_trashed || member.is_deleting.is_some();
         return match &entry.service_app {
+            _ if is_on_server && entry.is_trashed => Some(Action::Lock),
             _ if is_on_server => Some(Action::Drop),
             _ if entry.group.is_some() => Some(Action::Dissolve),
-            _ if !entry.retired.is_empty() => None,
+            _ if entry.retired.iter().any(is_pending) => None,
             Some(app) => (!app.is_deleting).then_some(Action::DeleteService),
+            None if entry.is_trashed => Some(Action::MoveToTrash),
             None => (entry.data.is_none() || age_ms > DELETION_MS).then_some(Action::Forget),
         };
     }
@@ -503,6 +520,7 @@ mod tests {
             group: None,
             needs_regrouping: false,
             retired: Vec::new(),
+            is_trashed: false,
         }
     }
 

@@ -69,10 +69,12 @@ pub(crate) fn readiness(
             });
         }
     }
-    // An add-on that is being repaired still has its variables.
-    let unready = rows
-        .iter()
-        .find(|(_, row)| row.state == State::Creating && row.variables.is_empty());
+    let mut unready = None;
+    for (id, row) in &rows {
+        if row.state == State::Creating && !addons::has_variables(view, id, row)? {
+            unready = unready.or(Some((id, row)));
+        }
+    }
     for (id, row) in rows.iter().filter(|_| unready.is_none()) {
         let configuration = addons::configuration(view, id)?;
         if addons::lacks_replicas(view, id, &configuration.applied)? {
@@ -200,7 +202,12 @@ impl Sources {
             Sources::Owner(services) => {
                 for service in services {
                     let name = private_name(&service.app);
-                    for (variable, value) in credentials(service)?.variables {
+                    let variables = credentials(service)?.variables;
+                    // An app that starts without them may fall back to another database.
+                    if variables.is_empty() {
+                        return Err(CallError::transient("an add-on is getting a new password"));
+                    }
+                    for (variable, value) in variables {
                         env.insert(variable, value.replace(&name, host.unwrap_or(&name)));
                     }
                 }

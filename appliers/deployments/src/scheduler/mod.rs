@@ -28,7 +28,7 @@ use onward_servers_ingress::deployments_changed;
 use onward_statemachine::deployments::instances::State;
 use onward_statemachine::deployments::pools;
 use onward_statemachine::machines::registry::Selector;
-use onward_statemachine::{NodeId, Revision, codec, standby};
+use onward_statemachine::{NodeId, Outcome, Revision, codec, standby};
 use plan::{ALWAYS, Agenda, Observed};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -198,7 +198,10 @@ impl Applier for Scheduler {
             let pass = pass.clone();
             self.proposals
                 .start(key, format_args!("scheduling {app}"), async move {
-                    pass.propose(command).await?;
+                    // A refusal changes nothing, so the next pass would propose the same command again.
+                    if let Outcome::Refused { .. } = pass.propose(command).await? {
+                        tokio::time::sleep(Self::INTERVAL).await;
+                    }
                     Ok(())
                 });
         }

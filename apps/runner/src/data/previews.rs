@@ -1,4 +1,4 @@
-//! Deletes the directories of previews together with the previews.
+//! Deletes the directories of previews that were deleted below feature level 13, or whose directories have no identities.
 
 use super::AppData;
 use super::disk::blocking;
@@ -6,6 +6,7 @@ use super::sync::{in_place, is_superseded};
 use onward_node::CallError;
 use onward_runner_host::data::LocalDirectory;
 use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::trash;
 
 fn is_preview(spec: &Spec) -> bool {
     spec.delivery
@@ -63,6 +64,10 @@ impl AppData {
             return Ok(true);
         }
         let (record, name) = (self.record(app).await?, app.clone());
+        // The state orders what becomes of the directories of a preview that it has given up.
+        if record.current.is_none() && self.link.assignment().feature_level >= trash::FEATURE_LEVEL {
+            return Ok(false);
+        }
         let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
         let is_known = |it: &LocalDirectory| {
             it.is_empty

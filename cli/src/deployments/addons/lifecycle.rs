@@ -47,6 +47,9 @@ pub struct Remove {
     /// Forget the add-on without contacting its server; use this if the server is permanently unavailable
     #[arg(long)]
     abandon: bool,
+    /// Delete its data and backups immediately, instead of keeping them in the trash
+    #[arg(long)]
+    permanent: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -276,18 +279,27 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
     let Remove {
         target,
         abandon,
+        permanent,
         yes,
         waiting,
     } = arguments;
     let Target { app, kind } = &target;
     let addon = target.get(&session.client).await?;
+    let verb = if permanent { "permanently delete" } else { "delete" };
     let what = if abandon && addon.external {
-        format!("forget {target} and permanently delete its backups, leaving its data on the external server")
+        format!("forget {target} and {verb} its backups, leaving its data on the external server")
     } else {
-        format!("permanently delete {target} with all its data and backups")
+        format!("{verb} {target} with all its data and backups")
     };
     session.output.confirm(&what, yes)?;
-    let requested = session.client.addon_remove(app, kind, abandon).await?;
+    let requested = if permanent {
+        session
+            .client
+            .addon_remove_permanently(app, kind, abandon)
+            .await?
+    } else {
+        session.client.addon_remove(app, kind, abandon).await?
+    };
     if waiting.no_wait {
         return session.output.done(&requested, |requested| {
             format!("{target}: removal requested at revision {}", requested.revision)
@@ -304,10 +316,37 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
     let mut message = format!("{target} removed");
     if let Ok(found) = session.client.app_get(app).await
         && found.value.serving.release.is_some()
+        && !found.value.deleting
     {
         message += &format!("; running replicas keep its variables until you run `onward deploy {app}`");
     }
-    session.output.done(&requested, |_| message.clone())
+    session.output.done(&requested, |_| message.clone())?;
+    crate::deployments::trash::show_undo(session, app, Some(kind), requested.revision).await;
+    Ok(())
+}
+
+/// Waits until an add-on that has returned from the trash at `revision` is ready.
+pub(crate) async fn await_restored(
+    session: &mut Session<'_>,
+    app: &str,
+    kind: &str,
+    revision: u64,
+    timeout: Duration,
+) -> Result {
+    let target = Target {
+        app: app.to_owned(),
+        kind: kind.to_owned(),
+    };
+    let reason = match settle(session, &target, revision, timeout).await? {
+        Some(addon) => addon.value.failure,
+        None => Some("it was removed again".to_owned()),
+    };
+    reason.map_or(Ok(()), |reason| {
+        Err(Failure::Refused(format!(
+            "{target} is out of the trash, but does not work: {}",
+            with_quoted(&reason)
+        )))
+    })
 }
 
 /// Prints an add-on's progress until it is ready, has failed or no longer exists.

@@ -14,7 +14,7 @@ use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, DirectoryEvent, Operation, Purpose, TaskFiles,
 };
 use onward_statemachine::deployments::jobs;
-use onward_statemachine::{Command, Event, teams};
+use onward_statemachine::{Command, Event, recovery, teams};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -57,6 +57,9 @@ impl State {
                 Event::Apps(apps::Event::Removed { name }) => drop(changed.insert(name)),
                 Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
                 Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
+                Event::Trash(event) => self.follow_trash(event),
+                // The lost part of the log may have restored or destroyed any entry.
+                Event::Recovery(recovery::Event::Began { .. }) => self.trashed.clear(),
                 Event::Jobs(jobs::Event::Ended { app, number, failure }) => {
                     self.follow_job(app, *number, failure.is_none());
                 }
@@ -316,6 +319,8 @@ impl State {
             }) => self.expect_restore(app),
             Command::AppData(data::Command::Directories { app, command }) => match command {
                 DirectoryCommand::Recover { .. } | DirectoryCommand::Use { .. } | DirectoryCommand::Undo => {
+                    // A preview can take the directory of its predecessor into use.
+                    self.trashed.retain(|_, (owner, _)| owner != app);
                     self.expect_restore(app);
                 }
                 DirectoryCommand::Import { .. } => self.expect_anything(app),
@@ -335,10 +340,21 @@ impl State {
                 apps::Command::Delete { name, .. } | apps::Command::DeleteLastCopy { name, .. },
             ) => {
                 let is_forced = matches!(request, Command::Apps(apps::Command::DeleteLastCopy { .. }));
+                let revision = self.cluster.log.revision;
+                if self
+                    .read(|view| apps::get(view, name))
+                    .is_some_and(|it| it.modified != revision)
+                {
+                    // An earlier request has deleted it.
+                    return;
+                }
                 let kept = self.in_directories();
+                let may_be_empty = self.read(|view| data::directories(view, name)).may_be_empty;
                 let ledger = self.ledger(name);
                 // A deletion promises that the data stays on its node.
-                let knows_all = is_forced || ledger.damaged_at.is_some_and(|at| at.elapsed() < REQUEST_TIME);
+                let knows_all = is_forced
+                    || may_be_empty
+                    || ledger.damaged_at.is_some_and(|at| at.elapsed() < REQUEST_TIME);
                 let unknown = if knows_all {
                     Writes::default()
                 } else {
@@ -349,7 +365,10 @@ impl State {
             Command::Addons(command) => self.confirm_addon(command),
             Command::Teams(teams::Command::Purge { name }) => {
                 for app in Vec::from_iter(self.ledgers.keys().cloned()) {
-                    self.ledger(&app).is_condemned |= self.read(|view| teams::team_of(view, &app)) == *name;
+                    if self.read(|view| teams::team_of(view, &app)) == *name {
+                        self.ledger(&app).is_condemned = true;
+                        self.trashed.retain(|_, (owner, _)| *owner != app);
+                    }
                 }
             }
             _ => {}

@@ -217,6 +217,9 @@ impl State {
             .ledgers
             .values()
             .any(|it| id.is_some_and(|id| it.deleted_copies.contains(&id)));
+        if !is_confirmed {
+            self.check_trash(&gone);
+        }
         let lost = |(app, ledger): (&Name, &Ledger)| {
             let lost = ledger.acknowledged.among(&gone);
             (!lost.is_empty() && !ledger.is_condemned && !is_confirmed).then(|| (app.clone(), lost))

@@ -5,6 +5,7 @@ mod events;
 pub mod known;
 pub mod ledger;
 pub mod settled;
+mod trash;
 
 use std::fmt;
 

@@ -210,8 +210,12 @@ fn advises_restore(call: &Call, app: &Name) -> bool {
         let last = instances::serving(view, app)?.unwrap_or_default().last_rollout;
         Ok(instances::rollout(view, app, last)?.and_then(|it| it.reason))
     });
-    call.choice > 8
-        && reason.is_some_and(|it| it.contains("restore the backup again") || it.contains("--without-data"))
+    let advice = [
+        "restore the backup again",
+        "--without-data",
+        "the archived log has a gap",
+    ];
+    call.choice > 8 && reason.is_some_and(|it| advice.iter().any(|words| it.contains(words)))
 }
 
 /// A stalled deletion of a team asks the operator to give up the data that no node is going to delete.

@@ -4,7 +4,7 @@ use super::{Call, Done};
 use crate::workloads::{self, BRANCH, SERVICES, TEAM, Workload};
 use onward_statemachine::Command;
 use onward_statemachine::deployments::apps::{self, Name, Spec};
-use onward_statemachine::deployments::{addons, instances, jobs};
+use onward_statemachine::deployments::{addons, instances, jobs, trash};
 use onward_statemachine::teams::{self, Object, Owned};
 
 async fn set(call: &Call, name: &Name, spec: Spec) -> Done {
@@ -31,6 +31,18 @@ async fn release(call: &Call, is_broken: bool) -> Done {
         }
     }
     match workload {
+        // A preview that returns from the trash is an app of its own.
+        Workload::Preview
+            if call
+                .site
+                .read(|view| apps::get(view, &workload.app()))
+                .is_some_and(|it| it.spec.delivery.parent.is_none()) =>
+        {
+            change(call, &workload.app(), |spec| {
+                workloads::set_broken(spec, is_broken)
+            })
+            .await?;
+        }
         Workload::Preview => {
             let preview = apps::Command::Preview {
                 name: Workload::Wiki.app(),
@@ -130,6 +142,35 @@ pub async fn delete_last_copy(call: &Call) -> Done {
     call.api
         .propose(Command::Addons(addons::Command::Remove { id, abandon: false }))
         .await
+}
+
+pub async fn delete_permanently(call: &Call) -> Done {
+    call.api
+        .delete(&format!("apps/{}?permanent=true", call.workload()?.app()))
+        .await
+}
+
+/// Removes the add-on of an app that no longer needs it.
+pub async fn remove_database(call: &Call) -> Done {
+    let addons::Id { app, kind } = workloads::database();
+    change(call, &app, |spec| spec.needs.clear()).await?;
+    let permanent = call.pick([false, false, true])?;
+    call.api
+        .delete(&format!(
+            "apps/{app}/addons/{kind}?confirm={app}&permanent={permanent}"
+        ))
+        .await?;
+    change(call, &app, |spec| spec.needs.extend([kind.clone()])).await
+}
+
+pub async fn restore_deleted(call: &Call) -> Done {
+    let (id, _) = call.pick(call.site.read(trash::all))?;
+    call.api.post(&format!("trash/{id}/restore")).await
+}
+
+pub async fn empty_trash(call: &Call) -> Done {
+    let (id, _) = call.pick(call.site.read(trash::all))?;
+    call.api.delete(&format!("trash/{id}")).await
 }
 
 pub async fn create_team(call: &Call) -> Done {

@@ -53,6 +53,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
             pause(300).await;
         }
     }
+    replay.pass_through_trash().await?;
     replay.delete().await
 }
 
@@ -153,12 +154,36 @@ impl<'a> Replay<'a> {
         }))
     }
 
+    /// The app or its add-on must return from the trash with all of its writes and its newest backup.
+    async fn pass_through_trash(&self) -> anyhow::Result<()> {
+        let before = self.outcome(true).await?;
+        let (deletion, entry) = if self.is_database {
+            ("addon remove", format!("{APP} postgres"))
+        } else {
+            ("app delete", APP.to_owned())
+        };
+        self.site.insist(&format!("{deletion} {entry} --yes")).await?;
+        self.site.insist(&format!("trash restore {entry}")).await?;
+        let is_whole = async || {
+            self.outcome(true).await.is_ok_and(|after| {
+                let newest = items(&before["backups"]).first();
+                after["marks"] == before["marks"]
+                    && newest.is_none_or(|it| items(&after["backups"]).contains(it))
+            })
+        };
+        self.site
+            .expect("the data has returned from the trash", is_whole)
+            .await
+    }
+
     async fn delete(self) -> anyhow::Result<()> {
         let site = self.site;
         if self.is_database {
-            site.insist(&format!("addon remove {APP} postgres --yes")).await?;
+            site.insist(&format!("addon remove {APP} postgres --permanent --yes"))
+                .await?;
         }
-        site.insist(&format!("app delete {APP} --yes")).await?;
+        site.insist(&format!("app delete {APP} --permanent --yes"))
+            .await?;
         let is_gone = async || {
             let listed = site
                 .try_query(site.any_server(), &format!("apps/{APP}/data/copies"))

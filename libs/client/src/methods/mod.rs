@@ -50,5 +50,6 @@ pub(crate) mod storages;
 mod summary;
 mod system;
 mod teams;
+mod trash;
 mod upgrades;
 mod zones;

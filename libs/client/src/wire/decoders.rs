@@ -6,7 +6,7 @@ use super::{
     history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains, manifest, members,
     netboot, netbox, networks, nodes, objects, offload, operations, pools, power, progress, provisioning,
     pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages, summary, system,
-    teams, timeline, upgrades, zones,
+    teams, timeline, trash, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -48,6 +48,8 @@ stamped_decoders! {
     alarms::Channel,
     log_drains::Drain,
     Page<log_drains::Drain>,
+    Page<trash::Entry>,
+    trash::Restored,
     operations::Receipt,
     operations::Operation,
     Page<operations::Operation>,

@@ -66,6 +66,7 @@ pub mod system;
 pub mod teams;
 mod text;
 pub mod timeline;
+pub mod trash;
 pub mod upgrades;
 pub mod zones;
 

@@ -52,6 +52,13 @@ pub enum Event {
         id: Id,
         event: replication::Event,
     },
+    /// The add-on has returned from the trash, and is requested again.
+    Restored {
+        id: Id,
+        row: Box<Addon>,
+        options: Box<Options>,
+        retired: Vec<replication::Retired>,
+    },
 }
 
 impl Event {
@@ -67,6 +74,7 @@ impl Event {
             | Event::OptionsRefused { id, .. }
             | Event::UpgradeRequested { id, .. }
             | Event::Replication { id, .. }
+            | Event::Restored { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -105,12 +113,30 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     if matches!(event, Event::Ready { .. } | Event::Removing { .. }) && DEPLOYS.contains(txn, &key)? {
         DEPLOYS.delete(txn, &key);
     }
+    if matches!(event, Event::Ready { .. } | Event::Removed { .. }) && RESTORED.contains(txn, &key)? {
+        RESTORED.delete(txn, &key);
+    }
     evolve_options(txn, event)?;
     match event {
         Event::OptionsRequested { .. }
         | Event::OptionsRefused { .. }
         | Event::UpgradeRequested { .. }
         | Event::Replication { .. } => {}
+        Event::Restored {
+            id,
+            row: former,
+            retired,
+            ..
+        } => {
+            row.service.clone_from(&former.service);
+            row.variables.clone_from(&former.variables);
+            row.is_preview = former.is_preview;
+            if let Some(service) = &former.service {
+                SERVICES.put(txn, &service.app, id);
+            }
+            RESTORED.put(txn, &key, &());
+            replication::restore(txn, id, retired);
+        }
         Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
@@ -155,6 +181,7 @@ fn evolve_options(txn: &mut Txn<'_>, event: &Event) -> Result<(), Fault> {
             row.error = None;
         }
         (Event::OptionsRefused { reason, .. }, _) => row.error = Some(reason.clone()),
+        (Event::Restored { options, .. }, _) => row.applied = Options::clone(options),
         (Event::Ready { .. }, Some(requested)) => row.applied = requested,
         (Event::Removed { .. }, _) if CONFIGURATIONS.contains(txn, &key)? => {
             CONFIGURATIONS.delete(txn, &key);

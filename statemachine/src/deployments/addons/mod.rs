@@ -6,9 +6,11 @@
 //! An add-on has a *service app*, an ordinary app that runs its server, or only its backups if the site provides the server.
 //! Scheduling, backups, restores, logs and `exec` therefore work as for any app.
 //!
-//! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data.
+//! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data, which
+//! stays in the [trash](super::trash) for a period.
 //!
-//! Owns the `addons`, `addon services`, `addon deploys`, `addon options` and `addon replication` tables. Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon replication` and `restored addons` tables.
+//! Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
@@ -27,6 +29,6 @@ pub use options::{
     lacks_replicas, parse_need,
 };
 pub(crate) use query::{check_deletable, deploys_when_ready};
-pub use query::{get, list, of_app, required, served_by, services};
+pub use query::{get, has_variables, list, of_app, required, served_by, services};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -67,3 +67,8 @@ pub(crate) fn check_deletable(view: &dyn View, app: &Name) -> Result<(), Stop<ap
 pub(crate) fn deploys_when_ready(view: &dyn View, id: &Id) -> Result<bool, Fault> {
     DEPLOYS.contains(view, &id.key())
 }
+
+/// Whether the add-on's secret has the variables for its app. That stays so during a repair.
+pub fn has_variables(view: &dyn View, id: &Id, row: &Addon) -> Result<bool, Fault> {
+    Ok(row.has_been_ready() && !RESTORED.contains(view, &id.key())?)
+}

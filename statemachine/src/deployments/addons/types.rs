@@ -96,8 +96,11 @@ pub(super) const ADDONS: Table<(Name, String), Addon> = Table::new(keys::ADDONS,
 pub(super) const SERVICES: Table<Name, Id> = Table::new(keys::ADDON_SERVICES, "addon services");
 /// The add-ons whose apps are rolled out once they are ready.
 pub(super) const DEPLOYS: Table<(Name, String), ()> = Table::new(keys::ADDON_DEPLOYS, "addon deploys");
+/// The add-ons that have not been ready since they returned from the trash.
+pub(super) const RESTORED: Table<(Name, String), ()> = Table::new(keys::RESTORED_ADDONS, "restored addons");
 
 pub(crate) const TABLES: Tables = &[
+    &RESTORED,
     &ADDONS,
     &SERVICES,
     &DEPLOYS,

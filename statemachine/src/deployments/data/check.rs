@@ -6,6 +6,7 @@ use super::types::*;
 use super::wal::WAL;
 use super::{Backups, Directories, Operation, Order, Undo, backups, directories};
 use crate::core::{Fault, Range, Revision, View, Violation};
+use crate::deployments::addons;
 use crate::deployments::apps::{self, Name};
 use crate::log::system;
 use crate::operations::{self, Subject};
@@ -45,8 +46,10 @@ pub fn broken_rules(view: &dyn View, app: &Name) -> Result<Vec<&'static str>, Fa
             "a current directory has a node",
         ),
         (
-            backups.kept.is_empty() || apps::get(view, app)?.is_some(),
-            "backups belong to an app",
+            backups.kept.is_empty()
+                || apps::get(view, app)?.is_some()
+                || addons::served_by(view, app)?.is_some(),
+            "backups belong to an app or an add-on",
         ),
         (
             packs

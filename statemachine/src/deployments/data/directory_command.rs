@@ -417,7 +417,13 @@ impl Draft<'_> {
             self.restart_without_directory();
             return Ok(());
         }
-        let serves = self.serving()?.active.iter().any(|active| active.node == node);
+        let serving = self.serving()?;
+        // A replica that is starting would go on to serve from the directory that was given up.
+        let is_starting = !serving.live.is_empty()
+            && self.row.problem().is_none()
+            && self.has_level(SAFEGUARDS_FEATURE_LEVEL)?
+            && apps::get(self.view, &self.app)?.is_some_and(|it| it.running);
+        let serves = is_starting || serving.active.iter().any(|active| active.node == node);
         if serves && data.waiting_since.is_none() {
             return self.refuse(|app| Refusal::Available { app, node });
         }

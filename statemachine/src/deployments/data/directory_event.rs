@@ -109,6 +109,8 @@ pub enum DirectoryEvent {
     },
     /// A member of a replicated database is to clone the primary into a new directory.
     Rebuilding,
+    /// The backups of a deleted app have returned from the trash.
+    Unshelved(Box<super::Shelf>),
 }
 
 pub(super) fn evolve(
@@ -206,6 +208,7 @@ pub(super) fn evolve(
             row.obsolete.extend(row.current.map(|it| it.id));
             row.emptied = None;
         }
+        DirectoryEvent::Unshelved(shelf) => shelf.write(txn, app, &mut row),
         DirectoryEvent::ChainClosed => row.close_chain(),
         DirectoryEvent::WalExpired { kept } => {
             delete_others(txn, app, kept)?;
@@ -342,7 +345,12 @@ pub(super) fn evolve(
             .iter()
             .any(|it| it.id() == *id && it.order != Some(Order::Delete))
     });
-    if row.copies.is_empty() && crate::deployments::apps::get(txn, app)?.is_none() && row.current.is_none() {
+    // A restore from the trash returns the backups before it declares the app.
+    if row.copies.is_empty()
+        && row.current.is_none()
+        && crate::deployments::apps::get(txn, app)?.is_none()
+        && backups(txn, app)?.kept.is_empty()
+    {
         DIRECTORIES.delete(txn, app);
     } else {
         DIRECTORIES.put(txn, app, &row);

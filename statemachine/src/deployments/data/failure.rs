@@ -13,9 +13,9 @@ pub enum Failure {
     Canceled,
     #[error("the new data directory has disappeared; nothing was changed")]
     CopyGone,
-    #[error("the app is back on its previous data, because it did not start on the new data: {0}")]
+    #[error("the app is back on its previous data, because {}", .0.cause())]
     Reverted(StartFailure),
-    #[error("the app still has no usable data, because it did not start on the new data: {0}")]
+    #[error("the app still has no usable data, because {}", .0.cause())]
     StillUnusable(StartFailure),
     #[error("backup failed: node {0} is unavailable")]
     NodeUnavailable(NodeId),
@@ -68,6 +68,14 @@ pub struct LoadEnd {
 }
 
 impl StartFailure {
+    /// Why a switch was reverted.
+    fn cause(&self) -> String {
+        match self {
+            StartFailure::Canceled => "the operation was canceled".to_owned(),
+            failure => format!("it did not start on the new data: {failure}"),
+        }
+    }
+
     pub(super) fn bounded(&self) -> Self {
         match self {
             StartFailure::Rollout(reason) => StartFailure::Rollout(bounded(reason, REASON_BYTES_MAX)),

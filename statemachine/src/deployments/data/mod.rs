@@ -28,6 +28,7 @@ mod nodes;
 mod restores;
 mod retention;
 mod running;
+mod shelf;
 mod stored;
 mod switch;
 mod types;
@@ -55,6 +56,8 @@ pub use nodes::{
 };
 pub use retention::retained;
 pub use running::{Progress, progress, replacement};
+pub use shelf::Shelf;
+pub(crate) use shelf::reinstatement;
 pub use stored::{
     Layout, PACKS_MAX, TaskFiles, backup_files, packs, release_expired, task_files, with_sizes,
 };

@@ -4,6 +4,7 @@ use super::wal::{WAL, batches};
 use super::{HOLDERS, Operation, backups, directories, holder};
 use crate::core::{Fault, Millis, Range, Table, View};
 use crate::deployments::apps::Name;
+use crate::deployments::trash;
 use crate::files::{self, Digest};
 use crate::keys;
 use crate::log::system;
@@ -118,7 +119,7 @@ pub fn release_expired(view: &dyn View, app: &Name) -> Result<Vec<crate::Command
     const BATCH: usize = 200;
     let needed = needed_holders(view, app)?;
     let can_check = system::gate(view)?.feature_level >= super::SAFEGUARDS_FEATURE_LEVEL;
-    let mut expired = files::holders(view, &format!("{HOLDERS}{app}/"))?;
+    let mut expired = trash::unkept_holders(view, &format!("{HOLDERS}{app}/"))?;
     expired.retain(|holder| !needed.contains(holder));
     let release = |holder: &String| {
         crate::Command::Files(files::Command::Release {

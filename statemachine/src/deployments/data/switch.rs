@@ -6,7 +6,7 @@
 use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
-    BackupEvent, DirectoryEvent, Event, Failure, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring,
+    BackupEvent, Data, DirectoryEvent, Event, Failure, Load, LoadStep, PATH_BYTES_MAX, Refusal, Restoring,
     StartFailure, is_external,
 };
 use crate::core::mutant::{self, Mutant};
@@ -14,6 +14,23 @@ use crate::core::{Fault, NodeId, Revision};
 use crate::deployments::instances::{self, bounded};
 use crate::deployments::{addons, apps};
 use uuid::Uuid;
+
+impl Directory {
+    /// The event that moves an app's data to this directory's node.
+    pub(super) fn found(&self, app: &apps::Name) -> Event {
+        let parent = self
+            .observed
+            .path
+            .rsplit_once('/')
+            .map_or("", |(parent, _)| parent);
+        Event::Found {
+            app: app.clone(),
+            store: self.store,
+            node: self.node,
+            path: bounded(&format!("{parent}/{app}"), PATH_BYTES_MAX),
+        }
+    }
+}
 
 impl Draft<'_> {
     /// Checks that other data can replace the app's data.
@@ -31,7 +48,7 @@ impl Draft<'_> {
         if let Some(id) = addons::served_by(self.view, &self.app)?
             && addons::configuration(self.view, &id)?.upgrade.is_some()
             && !self.serving()?.active.is_empty()
-            && !self.is_on_observer()?
+            && !self.stalls_upgrade()?
         {
             return self.refuse(|app| Refusal::Busy { app });
         }
@@ -44,11 +61,11 @@ impl Draft<'_> {
         Ok(())
     }
 
-    /// An observer runs no hooks, so an upgrade cannot proceed until the data has moved away.
-    fn is_on_observer(&self) -> Result<bool, Fault> {
+    /// Neither an observer nor an unreachable node runs hooks, so an upgrade cannot proceed until the data is elsewhere.
+    fn stalls_upgrade(&self) -> Result<bool, Fault> {
         let observers = crate::log::standby::get(self.view)?.observers;
-        Ok(self.has_level(SAFEGUARDS_FEATURE_LEVEL)?
-            && self.data.as_ref().is_some_and(|it| observers.contains(&it.node)))
+        let is_away = |data: &Data| observers.contains(&data.node) || data.waiting_since.is_some();
+        Ok(self.has_level(SAFEGUARDS_FEATURE_LEVEL)? && self.data.as_ref().is_some_and(is_away))
     }
 
     /// Stops the app for the next step.
@@ -196,17 +213,7 @@ impl Draft<'_> {
         if let Some(backup) = copy.backup.filter(|_| purpose == Purpose::Use) {
             self.record(DirectoryEvent::RestoredFrom { backup });
         }
-        let parent = copy
-            .observed
-            .path
-            .rsplit_once('/')
-            .map_or("", |(parent, _)| parent);
-        self.events.push(Event::Found {
-            app: self.app.clone(),
-            store: copy.store,
-            node: copy.node,
-            path: bounded(&format!("{parent}/{}", self.app), PATH_BYTES_MAX),
-        });
+        self.events.push(copy.found(&self.app));
         self.record(DirectoryEvent::Switched {
             to: Some(Identity { id, generation }),
             is_installing: true,

@@ -162,6 +162,21 @@ fn forget_member(txn: &mut Txn<'_>, member: &Name) -> Result<(), Fault> {
     port_names(member, true).try_for_each(|name| private::write(txn, &name, None))
 }
 
+/// Records the former members of an add-on that returns from the trash.
+pub(in crate::deployments::addons) fn restore(txn: &mut Txn<'_>, id: &Id, retired: &[Retired]) {
+    if retired.is_empty() {
+        return;
+    }
+    for member in retired {
+        SERVICES.put(txn, &member.app, id);
+    }
+    let row = Replication {
+        group: None,
+        retired: retired.to_vec(),
+    };
+    REPLICATION.put(txn, &id.key(), &row);
+}
+
 /// Deletes the row of an add-on that is removed, if it has one.
 pub(in crate::deployments::addons) fn forget(
     txn: &mut Txn<'_>,

@@ -15,7 +15,7 @@ mod types;
 pub(super) use command::decide;
 pub use command::{Command, Refusal};
 pub use event::Event;
-pub(super) use event::{evolve, forget};
+pub(super) use event::{evolve, forget, restore};
 pub use query::{
     Restart, before_restart, get, group_of, is_frozen, is_redundant, is_superseded, resets, successor,
     working_group,

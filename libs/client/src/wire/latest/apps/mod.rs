@@ -213,6 +213,21 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
     },
+    /// An entry of the trash changed.
+    Trash {
+        /// The app's name.
+        app: String,
+        /// The type of the add-on, if the entry is one.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        addon: Option<String>,
+        /// The entry's ID.
+        entry: u64,
+        /// `added`, `extended`, `completed`, `bypassed`, `restored`, `discarded` or `destroyed`.
+        step: String,
+        /// Why it was discarded: `requested`, `expired`, `disk_full` or `team_deleted`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        reason: Option<String>,
+    },
     /// A node was drained and no longer runs apps.
     NodeDrained {
         /// The ID of the node.
