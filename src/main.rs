@@ -280,7 +280,7 @@ fn main() -> ExitCode {
             Command::Secure(arguments) => secure::run(&global, arguments).await,
             Command::Certificate(arguments) => certificate::run(&global, arguments),
             Command::Dev(flags) => dev::run(flags).await,
-            Command::Restore(arguments) => restore::run(&global, &arguments),
+            Command::Restore(arguments) => tokio::task::block_in_place(|| restore::run(&global, &arguments)),
             Command::Verify(arguments) => match verify::run(&global, &arguments) {
                 Ok(false) => return ExitCode::FAILURE,
                 verified => verified.map(|_| ()),

@@ -1,6 +1,7 @@
 //! `onward restore`: the data directory of the first member of a new cluster, out of a backup.
 
 mod files;
+mod source;
 mod target;
 
 use crate::founding;
@@ -14,6 +15,7 @@ use onward_raft::{Restore, Restored};
 use onward_statemachine::backup::{Header, Reader};
 use onward_statemachine::{Command, View, access, recovery, secrets};
 use serde::Serialize;
+use source::{S3Options, Source};
 use std::fs::File;
 use std::io::{IsTerminal, Read, Write};
 use std::net::IpAddr;
@@ -24,8 +26,8 @@ use target::Target;
 /// Arguments of `onward restore`.
 #[derive(Debug, Args)]
 pub struct Arguments {
-    /// The backup file
-    #[arg(value_name = "FILE")]
+    /// The backup: a file, or s3://BUCKET/PREFIX/NAME. A directory, or s3://BUCKET/PREFIX, selects the latest scheduled backup
+    #[arg(value_name = "BACKUP")]
     file: PathBuf,
     /// The IP address that clients and other servers use to reach this server
     ///
@@ -79,6 +81,8 @@ pub struct Arguments {
     /// Leave offloaded data in the S3 bucket instead of copying it to this server's disk
     #[arg(long)]
     from_bucket: bool,
+    #[command(flatten)]
+    s3: S3Options,
 }
 
 impl Arguments {
@@ -132,12 +136,19 @@ struct Done {
 /// How often the progress is drawn.
 const DRAW_INTERVAL: Duration = Duration::from_millis(100);
 
-/// Restores.
+/// Restores. This blocks, and downloads on the current runtime.
 pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
-    let header = read_header(&arguments.file).with_context(|| arguments.file.display().to_string())?;
+    let source = Source::open(&arguments.file, &arguments.s3)?;
+    let shown = source.describe(&source.name);
+    if Path::new(&shown) != arguments.file && !global.quiet {
+        let _ = writeln!(std::io::stderr(), "restoring {shown}");
+    }
+    let backup = source.fetch(&source.name, &std::env::temp_dir())?;
+    let backup = backup.with_context(|| format!("{shown}: No such file or directory"))?;
+    let header = read_header(backup.path()).context(shown)?;
     let target = Target::plan(arguments, &header.cluster_name)?;
     let options = Restore {
-        file: arguments.file.clone(),
+        file: backup.path().to_owned(),
         data_dir: target.config.data_dir.clone(),
         cluster_name: Some(target.config.cluster.clone()),
         peer_address: target.config.peer_advertise(),
@@ -158,7 +169,8 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let mut contents = files::Counts::default();
     let mut prepare = |view: &dyn View| -> Result<Vec<Command>> {
         let mut commands = keys.restore(view, global, arguments, &header, &options.data_dir)?;
-        let (counts, recalls) = files::restore(view, arguments, &options.data_dir, header.cluster_id)?;
+        let (counts, recalls) =
+            files::restore(view, arguments, &source, &options.data_dir, header.cluster_id)?;
         contents = counts;
         commands.extend(recalls);
         // Last, so that a wrong key or a missing file leaves the configuration unchanged.

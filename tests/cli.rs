@@ -297,3 +297,17 @@ fn every_list_has_items() {
     );
     assert!(wrong.is_empty(), "{wrong:?}");
 }
+
+#[test]
+fn an_export_that_exceeds_one_revision_is_applied_in_parts() {
+    let cluster = Cluster::start(1);
+    let small = (0..4200).map(|number| format!("---\nkind: kv\nkey: small/{number}\nvalue: x\n"));
+    let value = "x".repeat(900_000);
+    let large = (0..5).map(|number| format!("---\nkind: kv\nkey: large/{number}\nvalue: {value}\n"));
+    let file = cluster.file("site.yaml", &String::from_iter(small.chain(large)));
+    assert!(cluster.refusal(&["apply", "-f", &file]).contains("--split"));
+    let apply = |file: &str| cluster.ok(&["apply", "-f", file, "--split"]);
+    assert!(apply(&file).contains("4205 to create"));
+    let exported = cluster.file("export.yaml", &cluster.ok(&["export", "--kind", "kv"]));
+    assert!(apply(&exported).contains("0 to create, 0 to update, 4205 unchanged"));
+}

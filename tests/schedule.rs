@@ -1,5 +1,7 @@
 //! Scheduled backups on real processes: to a directory, and to a server of the S3 protocol.
 
+use crate::support::command::said;
+use crate::support::machine::refused;
 use crate::support::moto::Moto;
 use crate::support::{Cluster, ONWARD, eventually, signal};
 use nix::sys::signal::Signal;
@@ -352,6 +354,62 @@ fn an_s3_store_takes_backups_and_sees_no_credentials_in_urls() {
             "{place} show credentials: {text}"
         );
     }
+}
+
+#[test]
+fn an_s3_store_provides_the_latest_backup_to_a_restore() {
+    let dir = tempfile::tempdir().expect("a directory");
+    let server = Moto::with_bucket(dir.path());
+    let cluster = start(1, &section(dir.path(), &server));
+    cluster.ok(&["file", "put", "notes", &cluster.file("notes.txt", "monday")]);
+    let taken = schedule(&cluster, 1)["taken"].as_u64().expect("a count");
+    eventually("a backup has the file", || {
+        schedule(&cluster, 1)["taken"].as_u64() > Some(taken + 1)
+    });
+    // Retention would otherwise delete the backup that is being restored.
+    cluster.kill(1);
+    let data = dir.path().join("restored");
+    let restore = |url: &str| {
+        Command::new(ONWARD)
+            .args([
+                "restore",
+                url,
+                "--s3-endpoint",
+                &server.endpoint,
+                "-o",
+                "json",
+                "--s3-credentials-file",
+            ])
+            .arg(dir.path().join("credentials.toml"))
+            .arg("--dir")
+            .arg(&data)
+            .stdin(Stdio::null())
+            .output()
+            .expect("it runs")
+    };
+    refused(&restore("s3://backups/other"), "has no scheduled backups");
+    refused(&restore("s3://missing/site"), "does not exist");
+    refused(&restore("s3://backups/site/typo.backup"), "typo.backup");
+
+    let content = server
+        .names()
+        .into_iter()
+        .rfind(|name| name.contains(".files/") && !name.ends_with(".list"));
+    let content = content.expect("the file's content");
+    let put = |bytes: Vec<u8>| {
+        let sent = server
+            .http
+            .put(format!("{}/backups/{content}", server.endpoint))
+            .body(bytes)
+            .send();
+        assert!(sent.expect("it answers").status().is_success());
+    };
+    put(b"damaged".to_vec());
+    refused(&restore("s3://backups/site"), "corrupt");
+    put(b"monday".to_vec());
+    let restored: Value = serde_json::from_str(&said(&restore("s3://backups/site/"))).expect("JSON");
+    assert_eq!(restored["files"], 1);
+    verified(&data);
 }
 
 /// Behind TLS only with a certificate that the machine trusts.

@@ -242,6 +242,82 @@ fn upgrade_with_app_data(release: &str, set_aside: &str) {
     }
 }
 
+#[test]
+fn from_e1e7fa28_with_operations_in_progress() {
+    let dir = crate::support::secure::open_folder();
+    let (site, mut servers) = Site::start("e1e7fa28", dir.path());
+    site.wait_for_the_highest_level();
+    let ok = |line: &str| said(&site.client(&words(line)));
+    let json = |line: &str| serde_json::from_str::<Value>(&ok(&format!("{line} -o json"))).expect("JSON");
+    let in_app = |app, script| said(&site.client(&["exec", app, "--", "sh", "-c", script]));
+    let begin = |method: &str, path: &str| {
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-fsS",
+            "-X",
+            method,
+            "--unix-socket",
+            &site.machines[0].path("data/onward.sock"),
+        ]);
+        said(&run(curl.arg(format!("http://localhost/v1/{path}")), ""));
+    };
+    let manifest = dir.path().join("app.yaml");
+    let source = crate::running::Source::new();
+    for app in ["saving", "restoring"] {
+        let spec = format!(
+            r#"archive: {app}.tar.gz
+run: exec python3 -m http.server --bind "$HOST" "$PORT"
+drain_ms: 0
+backup:
+  run: cd "$DATA_DIR"; while [ -e wait ]; do sleep 0.1; done; cp rows backup/
+  restore: cd "$DATA_DIR"; cp backup/rows ."#
+        );
+        fs::write(&manifest, spec).expect("writable");
+        ok(&format!("app set {app} -f {}", manifest.display()));
+        ok(&format!("deploy {app} --from {}", source.path()));
+        in_app(app, "echo monday >$DATA_DIR/rows");
+        eventually("the data is found", || {
+            json(&format!("app get {app}"))["data"].is_object()
+        });
+    }
+    // A restore that waits for its app to start, a backup that waits for its command, and a move that waits for a node.
+    ok("app backup restoring");
+    in_app("restoring", "echo tuesday >$DATA_DIR/rows");
+    ok("app stop restoring --yes");
+    ok("app restore restoring --yes");
+    in_app("saving", "touch $DATA_DIR/wait");
+    begin("POST", "apps/saving/backups");
+    let data = json("app get saving")["data"].clone();
+    let home = data["node"].as_u64().expect("a node");
+    let others = Vec::from_iter((1..=3).filter(|node| *node != home));
+    for node in &others {
+        begin("PUT", &format!("nodes/{node}/drain"));
+    }
+    begin("POST", &format!("nodes/{home}/evacuate"));
+
+    for place in 0..3 {
+        site.restart(&mut servers, place, ONWARD);
+    }
+    site.wait_for_the_highest_level();
+    assert_eq!(json("app backups restoring")["awaits_start"], true);
+    fs::remove_file(Path::new(data["path"].as_str().expect("a path")).join("wait")).expect("our file");
+    eventually("the backup is stored", || {
+        json("app backups saving")["backups"][0]["by_command"] == true
+    });
+    ok("app start restoring");
+    ok(&format!("node resume {}", others[0]));
+    eventually("the data has moved", || {
+        json("app get saving")["data"]["node"] == others[0]
+    });
+    for app in ["saving", "restoring"] {
+        eventually("the app runs on its data", || {
+            site.client(&["exec", app, "--", "sh", "-c", "cat $DATA_DIR/rows"])
+                .stdout
+                == b"monday\n"
+        });
+    }
+}
+
 /// Lets an agent of this release build, run, back up and restore an app for a new server.
 fn serve_with_an_agent_of(release: &str) -> (Cluster, agents::OwnAgent) {
     use crate::running::{RUN, Source, answers, ask, declare, home, json, told};

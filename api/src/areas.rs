@@ -55,7 +55,7 @@ areas! {
     AddressPlan "address_plan" = Ipam;
     BootTemplates "boot_templates" = Netboot;
     Objects "objects" = Objects;
-    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons, Agents, Pools, Trash;
+    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons, Agents, Pools, Trash, Operations;
     Builds "builds" = Builds;
     Releases "releases" = Releases;
     Rollouts "rollouts" = Instances;

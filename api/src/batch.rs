@@ -12,6 +12,7 @@ use crate::services::catalog;
 use crate::wire::{Batch, Invalid, Results};
 use crate::{system, wire};
 use onward_statemachine::deployments::data;
+use onward_statemachine::operations::site;
 use onward_statemachine::{Command, Reply};
 use serde_json::{Value, json};
 
@@ -126,6 +127,8 @@ fn reply(reply: Reply) -> Value {
         Reply::Boots(reply) => boots::reply(&reply),
         Reply::Jobs(reply) => jobs::reply(&reply),
         Reply::Reboots(reply) => reboots::reply(&reply),
-        Reply::AppData(data::Reply::Operation(id)) => json!({ "operation": id.0 }),
+        Reply::AppData(data::Reply::Operation(id)) | Reply::Operations(site::Reply::Operation(id)) => {
+            json!({ "operation": id.0 })
+        }
     }
 }

@@ -1,37 +1,45 @@
 //! `/v1/operations`: work that continues after its request.
 
-use crate::convert::time;
+use crate::convert::{ConvertFrom, time};
 use crate::server::access::Kind as ObjectKind;
 use crate::server::answer::{Answer, Done, ReadResult, page};
 use crate::server::app::App;
 use crate::server::cursor::List as Cursors;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Page, Read, query};
-use crate::server::problem::{NOT_FOUND, Problem, QUERY_INVALID};
+use crate::server::problem::{Coded, NOT_FOUND, Problem, QUERY_INVALID, codes};
 use crate::server::request::{Call, Fresh, Params, Path};
+use crate::subjects::{self, AffectedObjects};
 use crate::wire::latest::apps::Event;
 use crate::wire::operations::{Operation, Receipt};
 use onward_access::AuthorizedView;
+use onward_statemachine::access::{Objects, Verb};
 use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
-use onward_statemachine::operations::{self, Fact, Id, Kind, Outcome, Step, Subject};
-use onward_statemachine::{Fault, Reply, View, every};
+use onward_statemachine::operations::{self, Fact, Id, Kind, Outcome, Step, Subject, site};
+use onward_statemachine::{Command, Fault, Reply, View, every, teams};
+use std::collections::BTreeSet;
 
 const STATES: [&str; 5] = ["running", "succeeded", "failed", "canceled", "superseded"];
 const CURSORS: Cursors = Cursors("operations");
 /// How many rows are read at a time.
 const PAGE_ROWS: usize = 200;
 
+codes!(site::Refusal {
+    /// The operation is not an evacuation in progress.
+    NotEvacuating => 409 "operation_not_evacuating",
+});
+
 endpoints! {
     tag "deployments";
 
     /// List operations, newest first
-    OPERATION_LIST => list, Some(Read, App), query<WhichOperations>, list<Operation>;
+    OPERATION_LIST => list, Any(Read), query<WhichOperations>, list<Operation>;
     /// Get the step or the outcome of an operation
-    OPERATION_GET => get, Some(Read, App), query<Read>, answer<Operation>;
-    /// Cancel an operation, which then reverts what it has changed
-    OPERATION_CANCEL => cancel, Some(Write, App), writes, done;
+    OPERATION_GET => get, Any(Read), query<Read>, answer<Operation>;
+    /// Cancel an operation, which then reverts its unfinished steps
+    OPERATION_CANCEL => cancel, Any(Write), writes, done;
 }
 
 query! {
@@ -49,14 +57,16 @@ impl Done {
     /// Answers with the operation that carries out the request.
     pub(crate) fn answer_receipt(&self) -> Answer {
         let operation = match self.reply {
-            Reply::AppData(data::Reply::Operation(id)) => Some(id.0),
+            Reply::AppData(data::Reply::Operation(id)) | Reply::Operations(site::Reply::Operation(id)) => {
+                Some(id.0)
+            }
             _ => None,
         };
         self.answer_with(&Receipt { operation })
     }
 }
 
-fn kind_name(kind: Kind) -> &'static str {
+pub(crate) fn kind_name(kind: Kind) -> &'static str {
     match kind {
         Kind::Backup => "backup",
         Kind::Verification => "verification",
@@ -68,10 +78,14 @@ fn kind_name(kind: Kind) -> &'static str {
         Kind::Switch => "switch",
         Kind::Import => "import",
         Kind::Rebuild => "rebuild",
+        Kind::Evacuation => "evacuation",
+        Kind::Removal => "removal",
+        Kind::SiteSwitch => "site_switch",
+        Kind::Purge => "purge",
     }
 }
 
-fn step_name(step: Step) -> &'static str {
+pub(crate) fn step_name(step: Step) -> &'static str {
     match step {
         Step::Queued => "queued",
         Step::Saving => "saving",
@@ -82,6 +96,8 @@ fn step_name(step: Step) -> &'static str {
         Step::AwaitingStart => "awaiting_start",
         Step::Reverting => "reverting",
         Step::Loading => "loading",
+        Step::Moving => "moving",
+        Step::Deleting => "deleting",
     }
 }
 
@@ -96,29 +112,67 @@ fn state(outcome: Option<&Outcome>) -> (&'static str, Option<String>) {
     }
 }
 
-pub(crate) fn event(app: Name, event: operations::Event) -> Event {
+/// The operation's ID, kind and state, and the reason of its failure.
+fn summary(event: operations::Event) -> (u64, String, String, Option<String>) {
     let (id, kind, (state, reason)) = match event {
         operations::Event::Began { id, kind, .. } => (id, kind, state(None)),
         operations::Event::Ended {
             id, kind, outcome, ..
         } => (id, kind, state(Some(&outcome))),
     };
+    (id.0, kind_name(kind).to_owned(), state.to_owned(), reason)
+}
+
+pub(crate) fn event(app: Name, event: operations::Event) -> Event {
+    let (operation, kind, state, reason) = summary(event);
     Event::Operation {
         app: app.0,
-        operation: id.0,
-        kind: kind_name(kind).to_owned(),
-        state: state.to_owned(),
+        operation,
+        kind,
+        state,
         reason,
     }
 }
 
-fn app_of(row: &operations::Operation) -> &Name {
-    let Subject::App(app) = &row.subject;
-    app
+impl ConvertFrom<site::Event> for Event {
+    fn convert_from(site::Event::Recorded { subject, event }: site::Event) -> Self {
+        // The reason names an app, which the reader of these events may not be allowed to see.
+        let (operation, kind, state, _) = summary(event);
+        Event::SiteOperation {
+            subject: subject.to_string(),
+            operation,
+            kind,
+            state,
+        }
+    }
 }
 
+impl AffectedObjects for site::Event {
+    fn affected_objects(&self, found: &mut BTreeSet<subjects::Subject>) {
+        if let site::Event::Recorded {
+            subject: Subject::Team(team),
+            ..
+        } = self
+        {
+            found.insert(subjects::Subject::Team(subjects::Team(team.clone())));
+        }
+    }
+}
+
+/// The members of a later team of the same name must not see a purge.
 fn may_read(view: &AuthorizedView<'_>, row: &operations::Operation) -> bool {
-    view.may_read(ObjectKind::App, app_of(row).0.as_bytes())
+    let allows = |verb, kind, objects| view.grants().allow(verb, kind, objects);
+    match &row.subject {
+        Subject::App(app) => view.may_read(ObjectKind::App, app.0.as_bytes()),
+        Subject::Team(team) => {
+            allows(Verb::Read, ObjectKind::Team, Objects::Prefix(b""))
+                || allows(Verb::Write, ObjectKind::Team, Objects::named(team))
+        }
+        Subject::Node(_) | Subject::Site => {
+            allows(Verb::Read, ObjectKind::App, Objects::Prefix(b""))
+                || allows(Verb::Write, ObjectKind::Cluster, Objects::ONLY)
+        }
+    }
 }
 
 fn described(view: &dyn View, id: Id, row: &operations::Operation) -> Result<Operation, Fault> {
@@ -134,6 +188,7 @@ fn described(view: &dyn View, id: Id, row: &operations::Operation) -> Result<Ope
         ended_at: row.end.as_ref().map(|(at, _)| time(*at)),
         backup: None,
         node: None,
+        remaining: None,
         details,
     };
     for fact in &row.facts {
@@ -141,19 +196,32 @@ fn described(view: &dyn View, id: Id, row: &operations::Operation) -> Result<Ope
             Fact::Backup(backup) => operation.backup = Some(*backup),
             Fact::Node(node) => operation.node = Some(node.0),
             Fact::Notes(notes) => operation.details = Some(notes.clone()),
+            Fact::Sources(_) => {}
         }
     }
-    if row.end.is_none()
-        && let Some(progress) = data::progress(view, app_of(row), id)?
-    {
-        operation.step = Some(step_name(progress.step).to_owned());
-        operation.node = progress.node.map(|node| node.0).or(operation.node);
+    if row.end.is_some() {
+        return Ok(operation);
     }
+    let step = match &row.subject {
+        Subject::App(app) => data::progress(view, app, id)?.map(|progress| {
+            operation.node = progress.node.map(|node| node.0).or(operation.node);
+            progress.step
+        }),
+        Subject::Node(_) | Subject::Site => {
+            operation.remaining = Some(site::remaining(view, row)?.len() as u64);
+            Some(Step::Moving)
+        }
+        Subject::Team(_) => Some(Step::Deleting),
+    };
+    operation.step = step.map(|step| step_name(step).to_owned());
     Ok(operation)
 }
 
 /// Whether `subject` is this app, or serves one of its add-ons.
-fn belongs_to(view: &dyn View, subject: &Name, app: &Name) -> Result<bool, Fault> {
+fn belongs_to(view: &dyn View, subject: &Subject, app: &Name) -> Result<bool, Fault> {
+    let Subject::App(subject) = subject else {
+        return Ok(false);
+    };
     Ok(subject == app || addons::served_by(view, subject)?.is_some_and(|id| id.app == *app))
 }
 
@@ -179,7 +247,7 @@ async fn list(app: App, Params(which): Params<WhichOperations>) -> Answer {
                 continue;
             }
             if let Some(wanted) = &wanted_app
-                && !belongs_to(view, app_of(&row), wanted)?
+                && !belongs_to(view, &row.subject, wanted)?
             {
                 continue;
             }
@@ -200,13 +268,13 @@ async fn list(app: App, Params(which): Params<WhichOperations>) -> Answer {
 }
 
 /// Another team's operation is reported as missing, because the ID names no app.
-async fn find(app: &App, id: &str, fresh: Fresh) -> Result<ReadResult<(Name, Operation)>, Problem> {
+async fn find(app: &App, id: &str, fresh: Fresh) -> Result<ReadResult<(Subject, Operation)>, Problem> {
     let found = app.read(fresh, |view| {
         let Ok(id) = id.parse().map(Id) else {
             return Ok(None);
         };
         let row = operations::get(view, id)?.filter(|row| may_read(view, row));
-        row.map(|row| Ok((app_of(&row).clone(), described(view, id, &row)?)))
+        row.map(|row| Ok((row.subject.clone(), described(view, id, &row)?)))
             .transpose()
     });
     found.await?.or_else(|| {
@@ -226,8 +294,15 @@ async fn get(app: App, Path(id): Path<String>, Params(Read { fresh }): Params<Re
 
 async fn cancel(app: App, Path(id): Path<String>, call: Call) -> Answer {
     let (subject, operation) = find(&app, &id, Fresh::default()).await?.value;
-    let command = DirectoryCommand::Cancel {
-        operation: Id(operation.id),
+    let id = Id(operation.id);
+    let command = match subject {
+        Subject::App(app) => DirectoryCommand::Cancel { operation: id }.on(&app),
+        _ if operation.ended_at.is_some() => {
+            let refusal = data::Refusal::Ended { operation: id };
+            return Err(refusal.code().because(refusal.to_string()));
+        }
+        Subject::Node(_) | Subject::Site => Command::Operations(site::Command::Cancel { id }),
+        Subject::Team(name) => Command::Teams(teams::Command::Resume { name }),
     };
-    app.propose(call, command.on(&subject)).await?.answer()
+    app.propose(call, command).await?.answer()
 }

@@ -108,6 +108,7 @@ pub(crate) fn routes() -> Routes {
         machines::power::routes,
         machines::provisioning::routes,
         crate::log_drains::routes,
+        deployments::data::plan::routes,
         crate::operations::routes,
         deployments::trash::routes,
         machines::reboots::routes,

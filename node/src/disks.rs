@@ -36,4 +36,7 @@ pub struct FileSystemUsage {
     pub is_nearly_full: bool,
     #[serde(default)]
     pub has_kernel_quotas: bool,
+    /// Whether the data directories of apps are on it.
+    #[serde(default)]
+    pub has_app_data: bool,
 }

@@ -1,12 +1,12 @@
 //! The content of files, which is stored in a directory beside a backup.
 
-use super::Arguments;
+use super::{Arguments, Source};
 use anyhow::{Context, Result, ensure};
 use onward_appliers_files::import;
 use onward_statemachine::backup::files_folder;
 use onward_statemachine::files::bucket::{self, State, Step};
 use onward_statemachine::{Command, View, every, files};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 /// How many rows are read at a time, and how many commands go into one entry.
@@ -25,10 +25,11 @@ pub(super) struct Counts {
 pub(super) fn restore(
     view: &dyn View,
     arguments: &Arguments,
+    source: &Source,
     data_dir: &Path,
     cluster: Uuid,
 ) -> Result<(Counts, Vec<Command>)> {
-    let directory = arguments.file.with_file_name(files_folder(cluster));
+    let directory = PathBuf::from(files_folder(cluster));
     let mut counts = Counts::default();
     let mut commands = Vec::new();
     for row in every(|after| files::contents(view, after, PAGE)) {
@@ -46,8 +47,8 @@ pub(super) fn restore(
             continue;
         }
         let file = directory.join(digest.to_string());
-        if file.exists() {
-            import(data_dir, &file, digest).with_context(|| file.display().to_string())?;
+        if let Some(fetched) = source.fetch(&file, data_dir)? {
+            import(data_dir, fetched.path(), digest).with_context(|| source.describe(&file))?;
             commands.extend(
                 steps
                     .iter()
@@ -59,7 +60,7 @@ pub(super) fn restore(
                 arguments.allow_missing_files,
                 "the backup needs {}, which is missing. Copy the backup's files directory next to the \
                  backup, or restore with `--allow-missing-files` or `--without-files`{}",
-                file.display(),
+                source.describe(&file),
                 if steps.is_empty() {
                     ""
                 } else {

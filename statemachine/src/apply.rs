@@ -9,7 +9,7 @@ use crate::deployments::{instances, trash};
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
-use crate::{follow_up, objects, recovery, secrets, teams};
+use crate::{follow_up, objects, operations, recovery, secrets, teams};
 
 /// The largest encoded envelope, in bytes.
 pub const ENVELOPE_BYTES_MAX: usize = 4 << 20;
@@ -264,7 +264,8 @@ fn step(txn: &mut Txn<'_>, ctx: &Context, command: &Command) -> Decision<Event, 
         .map_err(|stop| stop.map(Refusal::Provisioning))?;
     let mut accepted = decide(txn, ctx, command)?;
     let trashed = trash::consequences(txn, command, &accepted.events)?;
-    accepted.events.extend(trashed);
+    let recorded = operations::site::consequences(txn, command, &accepted.events)?;
+    accepted.events.extend(trashed.into_iter().chain(recorded));
     let follow_ups = follow_up::of(txn, command)?;
     evolve_all(txn, ctx, &accepted.events)?;
     for command in follow_ups {

@@ -91,6 +91,8 @@ areas! {
     LogDrains: log_drains;
     /// Deleted apps and add-ons that can be restored.
     Trash: deployments::trash;
+    /// Evacuations of nodes, and purges of teams.
+    Operations: operations::site;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.
@@ -116,4 +118,6 @@ replies! {
     Reboots: machines::reboots;
     /// The operation that carries out a request.
     AppData: deployments::data;
+    /// The same for an evacuation.
+    Operations: operations::site;
 }

@@ -42,6 +42,7 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
             ))
         }
         Command::Apps(_) | Command::Trash(_) => trash::follow_ups(view, command),
+        Command::Operations(command) => crate::operations::site::follow_ups(view, command),
         Command::Teams(command) => Ok([
             crate::teams::follow_ups(view, command)?,
             trash::team_follow_ups(view, command)?,

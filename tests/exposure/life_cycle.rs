@@ -116,4 +116,20 @@ fn a_team_manages_its_tokens_and_is_suspended_and_deleted() {
     site.ok(&words("team create blue"), "");
     let bo = site.ok(&words("token create bo --team blue"), "");
     said(&as_token(&site, &bo, "app set red-app --image nginx --no-deploy"));
+
+    let import = format!("team import red {}", export.display());
+    refused(
+        &run(&mut site.cli(&words(&import)), ""),
+        "in use outside of it: app/red-app;",
+    );
+    said(&as_token(&site, &admin, "team delete blue --purge --yes"));
+    site.ok(&words(&import), "");
+    assert!(get(&site, "red-app", "/").is_ok() && team_files(&site).contains("key"));
+    let team = site.ok(&words("team get red"), "");
+    for object in ["app/other", "app/pushed-draft", "secret/red-app", "file/red-app"] {
+        assert!(team.contains(object), "{team}");
+    }
+    refused(&run(&mut site.cli(&words(&import)), ""), "--yes");
+    let again = site.ok(&words(&format!("{import} --yes -o json")), "");
+    assert!(again.contains("already deployed, and keeps its data"), "{again}");
 }

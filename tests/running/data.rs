@@ -88,6 +88,8 @@ fn data_come_back_move_and_outlive_their_node() {
     eventually("the data has left the removed node", || {
         ask_through(&cluster, through, "web/kept") == "lost"
     });
+    let operations = told(&cluster, "operation list --state succeeded");
+    assert!(operations.contains(&format!("node/{next}")), "{operations}");
 }
 
 #[test]

@@ -59,6 +59,19 @@ fn are_followed_canceled_and_listed() {
             .contains("already ended")
     );
 
+    let plan = json(&cluster, "app restore web --dry-run");
+    assert_eq!(
+        (&plan["backup"], &plan["present_data"]),
+        (&json!(1), &json!("kept_as_copy"))
+    );
+    assert!(
+        plan["as_of"].is_string() && plan["required_bytes"].is_u64(),
+        "{plan}"
+    );
+    eventually("the plan has the node's free space", || {
+        json(&cluster, "app restore web --dry-run")["free_bytes"].is_u64()
+    });
+
     let mut client = Command::new(ONWARD)
         .args(words("app restore web --yes --verbose --server"))
         .arg(cluster.servers())
@@ -109,8 +122,11 @@ fn are_followed_canceled_and_listed() {
             .refusal(&words("app restore web 1 --yes"))
             .contains("it is a dump")
     );
+    let id = json(&cluster, "app get web")["id"].clone();
     told(&cluster, "app delete web --yes");
     eventually("the records are deleted with the app", || {
         json(&cluster, "operation list")["items"] == json!([])
     });
+    declare(&cluster, "web", &[RUN]);
+    assert!(id.is_string() && json(&cluster, "app get web")["id"] != id);
 }

@@ -32,7 +32,7 @@ endpoints! {
 
     /// Make the standby site the active one
     STANDBY_ACTIVATE => activate,
-        Only(Write, Cluster), logs_who, query<LeaveData>, body<Activate>, done;
+        Only(Write, Cluster), logs_who, query<LeaveData>, body<Activate>, answer<crate::wire::operations::Receipt>;
 }
 
 query! {
@@ -191,6 +191,5 @@ async fn activate(
         .activate(activation, app.dependencies.limits.deadline_ms)
         .await;
     activated.map_err(|error| problem::not_changed(&error))?;
-    stranded::carry(&app, &actor, &carried).await?;
-    done(&app, &())
+    done(&app, &stranded::carry(&app, &actor, &carried).await?)
 }

@@ -97,7 +97,7 @@ refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
     Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades, Alarms, Recovery,
-    Provisioning, LogDrains, Trash
+    Provisioning, LogDrains, Trash, Operations
 }
 
 /// Every code that the API answers with, those of the edge first.
@@ -243,6 +243,12 @@ edge_codes! {
     IMAGE_UNAVAILABLE = 409 "image_unavailable";
     /// The node stores app data that the operation would leave behind.
     NODE_HAS_DATA = 409 "node_has_data";
+    /// The node to which an app's data would go is not in service. Retry once it has returned.
+    DESTINATION_UNAVAILABLE = 409 "app_data_destination_unavailable";
+    /// That node cannot run the app. A retry will fail too.
+    DESTINATION_UNSUITABLE = 409 "app_data_destination_unsuitable";
+    /// That node lacks the disk space for the data.
+    DESTINATION_FULL = 409 "app_data_destination_full";
     /// The app is scaled to zero, and could not be woken in time.
     APP_ASLEEP = 409 "app_asleep";
     /// No leader is available, because of an election or because the cluster has no quorum.

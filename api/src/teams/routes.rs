@@ -86,6 +86,7 @@ fn described(
         let mut quota = teams::quota_of(view, &name)?;
         quota.processes.get_or_insert(teams::PROCESSES_DEFAULT);
         let mut team = Team {
+            id: Some(row.id(&name).to_string()),
             effective_quota: quota.convert(),
             effective_disk_mib: terms.disk_mib.or(teams::policy(view)?.disk_mib),
             terms: terms.convert(),

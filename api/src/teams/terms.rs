@@ -7,13 +7,14 @@ use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::Read;
 use crate::server::problem::NOT_FOUND;
-use crate::server::request::{Call, Json, Params, Path};
+use crate::server::request::{Call, Fresh, Json, Params, Path};
+use crate::wire::operations::Receipt;
 use crate::wire::teams::{DiskUsage, Policy, Terms};
 use futures::future::join_all;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{data, instances};
 use onward_statemachine::teams::{self, Command, Owned, Owners};
-use onward_statemachine::{Fault, NodeId, View};
+use onward_statemachine::{Fault, NodeId, View, operations};
 use std::collections::BTreeSet;
 
 endpoints! {
@@ -45,7 +46,7 @@ endpoints! {
 
     /// Start deleting a team with its apps, data, secrets, files and tokens
     TEAM_PURGE => purge,
-        Named(Write, Team), writes, done;
+        Named(Write, Team), writes, answer<Receipt>;
 }
 
 async fn set_terms(app: App, Path(name): Path<String>, call: Call, Json(terms): Json<Terms>) -> Answer {
@@ -79,7 +80,13 @@ async fn check_purge(app: App, Path(name): Path<String>, Params(read): Params<Re
 }
 
 async fn purge(app: App, Path(name): Path<String>, call: Call) -> Answer {
-    propose(app, call, Command::Purge { name }).await
+    let subject = operations::Subject::Team(name.clone());
+    let done = app
+        .propose(call, onward_statemachine::Command::Teams(Command::Purge { name }))
+        .await?;
+    let latest = app.read(Fresh::default(), |view| operations::latest(view, &subject));
+    let operation = latest.await?.value.map(|id| id.0);
+    done.answer_with(&Receipt { operation })
 }
 
 /// The nodes with replicas or data of a team; `None` if the team does not exist.

@@ -19,8 +19,8 @@ mod scheduler;
 mod service;
 
 use anyhow::Result;
-pub use destination::Destination;
-use destination::{Name, of_cluster, surplus};
+pub use destination::{Destination, Name};
+use destination::{of_cluster, surplus};
 use onward_node::applier::Pass;
 use onward_node::{Backups, FileStore, Freshness, NodeContext, ScheduleStatus, ScheduledBackup};
 use onward_statemachine::backup::{Part, Reader, Summary};

@@ -3,6 +3,7 @@
 use crate::addons::{AddonHost, Addons, Operations, store};
 use crate::agents::AgentLiveness;
 use crate::config::Apps;
+use crate::evacuations::Evacuations;
 use crate::link::{ReplicaLink, batches};
 use crate::scheduler::{LostAfter, Scheduler};
 use crate::snapshot::Snapshots;
@@ -119,6 +120,7 @@ impl Appliers {
             Box::pin(drive(self.addons, context.clone())),
             Box::pin(drive(self.expiry, context.clone())),
             Box::pin(drive(self.trash, context.clone())),
+            Box::pin(drive(Evacuations, context.clone())),
             Box::pin(drive(TeamLifeCycle, context)),
         );
     }

@@ -11,6 +11,7 @@ mod archives;
 mod autoscaler;
 mod control_plane;
 mod desired;
+mod evacuations;
 mod groups;
 #[cfg(test)]
 mod growth;

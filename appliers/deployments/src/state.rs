@@ -179,6 +179,10 @@ impl Default for Demand {
 }
 
 impl App {
+    pub(crate) fn admits(&self, work: data::Work) -> bool {
+        data::Activity::of(&self.directories, &self.backups).admits(work)
+    }
+
     pub(crate) fn process(&self, name: &ProcessName) -> Cow<'_, Demand> {
         match self.processes.iter().find(|process| process.name == *name) {
             Some(process) => Cow::Borrowed(process),

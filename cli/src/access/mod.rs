@@ -9,5 +9,6 @@ pub(crate) mod secret;
 mod sso;
 pub(crate) mod team;
 mod team_export;
+mod team_import;
 mod team_life_cycle;
 pub(crate) mod token;

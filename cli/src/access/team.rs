@@ -1,5 +1,6 @@
 //! `onward team`: teams, their quotas and what they own.
 
+use super::team_import;
 use super::team_life_cycle::{self as life_cycle, Delete, end_date};
 use crate::shell::MORE;
 use crate::shell::units::mib;
@@ -56,6 +57,9 @@ commands! {
             "team delete physics --purge --export physics-2027",
         ])]
         Delete(Delete) => life_cycle::delete,
+        /// Recreate a team from the directory that `team delete --export` saved, and deploy its apps
+        #[command(after_help = examples!["team import physics physics-2027"])]
+        Import(team_import::Import) => team_import::import,
     }
 }
 
@@ -447,6 +451,7 @@ async fn get(session: &mut Session<'_>, Named { name }: Named) -> Result {
         let team = &team.value;
         let details = Details::default()
             .field("name", &team.name)
+            .field("id", Cell::maybe(team.id.as_ref()))
             .field("state", state(team));
         let details = usage(team).fold(details, |details, (name, cell)| details.field(name, cell));
         let details = details.field("disk", disk_quota(team.effective_disk_mib));

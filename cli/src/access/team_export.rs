@@ -7,7 +7,10 @@ use crate::shell::platform;
 use crate::shell::{Failure, Result, Session, private_temporary_for, yaml};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use onward_api_client::client::Error;
-use onward_api_client::wire::addons::Addon;
+use onward_api_client::wire::addons::{Addon, AddonOptions};
+use onward_api_client::wire::teams::Quota;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,6 +20,21 @@ const PATIENCE: Duration = Duration::from_secs(180);
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 pub(super) const OMITTED: &str = "the export does not contain logs, earlier backups, the other copies in `onward app data list`, or the data of deleted apps";
+
+/// A file that exists until the export is complete.
+pub(super) const INCOMPLETE: &str = "INCOMPLETE";
+pub(super) const RECORD: &str = "team.json";
+
+/// What an import needs besides the objects. The exports of 0.3 lack it.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Record {
+    pub quota: Quota,
+    pub disk_mib: Option<u64>,
+    /// By `APP.TYPE`.
+    pub addons: BTreeMap<String, AddonOptions>,
+    pub never_deployed: BTreeSet<String>,
+}
 
 fn unwritable(path: &Path, error: &io::Error) -> Failure {
     Failure::Refused(format!("cannot write {}: {error}", path.display()))
@@ -72,8 +90,15 @@ pub(super) async fn save(
     with_secrets: bool,
 ) -> Result {
     platform::create_private_directory(directory).map_err(|error| unwritable(directory, &error))?;
+    write(&directory.join(INCOMPLETE), b"This export has not finished.\n")?;
     session.client.team_suspend(team).await?;
-    let objects = session.client.team_get(team).await?.value.objects;
+    let found = session.client.team_get(team).await?.value;
+    let objects = found.objects;
+    let mut record = Record {
+        quota: found.quota,
+        disk_mib: found.terms.disk_mib,
+        ..Record::default()
+    };
     let named = |prefix: &'static str| objects.iter().filter_map(move |it| it.strip_prefix(prefix));
     let is_own = |app: &str| named("app/").any(|it| it == app);
 
@@ -112,6 +137,9 @@ pub(super) async fn save(
         .iter()
         .filter(|app| is_own(&app.name) && !services.contains(&&app.name))
     {
+        if app.serving.release.is_none() && app.spec.services.is_empty() {
+            record.never_deployed.insert(app.name.clone());
+        }
         save_repository(session, &app.name, directory).await?;
         let saved = save_data(session, &app.name, directory).await;
         saved.map_err(|failure| match app.parent {
@@ -123,16 +151,24 @@ pub(super) async fn save(
         })?;
     }
     for addon in &addons {
-        let path = path_for(
-            directory,
-            "addons",
-            &format!("{}.{}.dump", addon.app, addon.addon),
-        )?;
-        save_addon(session, addon, &path).await?;
+        let name = format!("{}.{}", addon.app, addon.addon);
+        save_addon(
+            session,
+            addon,
+            &path_for(directory, "addons", &format!("{name}.dump"))?,
+        )
+        .await?;
+        record.addons.insert(name, addon.options.clone());
     }
+    write(
+        &directory.join(RECORD),
+        &serde_json::to_vec_pretty(&record).map_err(io::Error::other)?,
+    )?;
     for entry in std::fs::read_dir(directory)? {
         platform::sync_directory(&entry?.path())?;
     }
+    platform::sync_directory(directory)?;
+    std::fs::remove_file(directory.join(INCOMPLETE))?;
     Ok(platform::sync_directory(directory)?)
 }
 

@@ -2,10 +2,11 @@
 
 use super::team::Named;
 use super::team_export;
+use crate::deployments::operation;
 use crate::shell::{Failure, Result, Session, duration, printable};
 use chrono::{DateTime, NaiveDate};
 use clap::Args;
-use onward_api_client::client::Error;
+use onward_api_client::client::{Error, SiteRequest};
 use onward_api_client::wire::Time;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -200,7 +201,14 @@ async fn purge(session: &mut Session<'_>, arguments: &Delete) -> Result {
     };
     let names = team.objects.iter().chain(&team.reserved);
     let apps = Vec::from_iter(names.filter_map(|it| it.strip_prefix("app/")));
-    let done = session.client.team_purge(name).await?;
+    let done = session
+        .client
+        .operation_begin_on_site(SiteRequest::Purge(name))
+        .await?;
+    let continues = done.value.operation.map(operation::continues);
+    session
+        .interrupt
+        .explain(continues.map(|text| format!("interrupted; {text}")));
     session.output.message("deleting");
     let started = Instant::now();
     loop {

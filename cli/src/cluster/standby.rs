@@ -3,7 +3,7 @@
 use crate::deployments::node::data;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, count, exact, examples};
 use clap::Args;
-use onward_api_client::client::{Client, Consistency};
+use onward_api_client::client::{Client, Consistency, SiteRequest};
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::StrandedApp;
 use onward_api_client::wire::standby::{Activate, Progress, Server, Standby};
@@ -212,17 +212,19 @@ async fn switch(
             .await?
             .revision
     } else {
-        session.client.standby_activate(&planned).await?.revision
+        let requested = session
+            .client
+            .operation_begin_on_site(SiteRequest::Activate(&planned))
+            .await?;
+        if let Err(failure) = data::wait_until_moved(session, &requested, &with_data).await {
+            session.output.message(
+                "the sites have switched, but app data is still on the old site; keep that site running until you have moved the \
+                 data with `onward app move`",
+            );
+            return Err(failure);
+        }
+        requested.revision
     };
-    if !arguments.leave_data
-        && let Err(failure) = data::wait_until_moved(session, &with_data).await
-    {
-        session.output.message(
-            "the sites have switched, but app data is still on the old site; keep that site running until you have moved the \
-             data with `onward app move`",
-        );
-        return Err(failure);
-    }
     session
         .output
         .message("the sites have switched; waiting until the new active site has all files");

@@ -1,10 +1,10 @@
 //! `onward app backup`, `backups`, `restore` and `move`: the data of an app.
 
 use super::reason::with_quoted;
-use super::{backup_files, operation, single_file};
+use super::{backup_files, operation, plan, single_file};
 use crate::shell::{Cell, Failure, Result, Session, Table, age, exact, printable, size};
 use clap::Args;
-use onward_api_client::client::{Consistency, DataRequest};
+use onward_api_client::client::{Consistency, DataRequest, Planned};
 use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::{self, Backups, Import, RestoreStep};
 use onward_api_client::wire::operations::Receipt;
@@ -40,13 +40,13 @@ pub struct Restore {
     #[command(flatten)]
     options: RestoreOptions,
     /// Restore a backup of this other app
-    #[arg(long, value_name = "OTHER_APP", conflicts_with = "undo")]
+    #[arg(long, value_name = "OTHER_APP", conflicts_with_all = ["undo", "dry_run"])]
     from: Option<String>,
     /// Restore a backup file that `onward app download` saved
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup", "undo"])]
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["from", "backup", "undo", "dry_run"])]
     file: Option<PathBuf>,
     /// Restore only this file of the data directory, while the app keeps running
-    #[arg(long, value_parser = single_file::relative_path, conflicts_with_all = ["from", "file", "undo", "node"])]
+    #[arg(long, value_parser = single_file::relative_path, conflicts_with_all = ["from", "file", "undo", "node", "dry_run"])]
     path: Option<String>,
 }
 
@@ -61,6 +61,9 @@ pub struct RestoreOptions {
     /// Return to the data from before the last restore, or cancel the restore in progress
     #[arg(long, conflicts_with_all = ["backup", "node"])]
     pub(super) undo: bool,
+    /// Show the steps and which writes would be lost, and change nothing
+    #[arg(long)]
+    pub(super) dry_run: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     pub(super) yes: bool,
@@ -96,6 +99,9 @@ pub struct Move {
     app: String,
     /// The ID or the name of the destination node
     node: String,
+    /// Check the node and show the steps, and change nothing
+    #[arg(long)]
+    dry_run: bool,
 }
 
 pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
@@ -361,6 +367,16 @@ async fn restore_file(session: &mut Session<'_>, app: &str, file: &Path, options
     arrive(session, app, &requested).await
 }
 
+/// As `app restore --file`, without a prompt or a result.
+pub(crate) async fn restore_silently(session: &mut Session<'_>, app: &str, file: &Path) -> Result {
+    let import = Import {
+        by_command: backup_files::is_by_command(file)?,
+        ..Import::default()
+    };
+    let requested = backup_files::import(session, app, file, import).await?;
+    follow(session, app, &requested).await.map(drop)
+}
+
 async fn restore_other(
     session: &mut Session<'_>,
     app: &str,
@@ -392,8 +408,20 @@ async fn restore_other(
 pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
     let node = options.node(session).await?;
     let RestoreOptions {
-        backup, undo, yes, ..
+        backup,
+        undo,
+        yes,
+        dry_run,
+        ..
     } = options;
+    if dry_run {
+        let planned = if undo {
+            Planned::Undo
+        } else {
+            Planned::Restore(backup)
+        };
+        return plan::show(session, &app, planned, node).await;
+    }
     if undo {
         return undo_restore(session, &app, yes).await;
     }
@@ -454,8 +482,11 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
     arrive(session, &app, &asked).await
 }
 
-pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node }: Move) -> Result {
+pub(super) async fn move_to(session: &mut Session<'_>, Move { app, node, dry_run }: Move) -> Result {
     let node = super::node::resolve(session, &node).await?;
+    if dry_run {
+        return plan::show(session, &app, Planned::Move, Some(node)).await;
+    }
     let asked = session
         .client
         .operation_begin(&app, DataRequest::Move(node))

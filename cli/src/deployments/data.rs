@@ -3,7 +3,7 @@
 use super::backups::{self, Which};
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, examples, printable, size};
 use clap::Args;
-use onward_api_client::client::{Consistency, DataRequest};
+use onward_api_client::client::{Consistency, DataRequest, Planned};
 use onward_api_client::wire::app_data::DataCopy;
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ commands! {
         ///
         /// The app restarts on the node that has the copy. Its present data is kept as another copy.
         #[command(after_help = examples!["app data use shop 3f9c21d7"])]
-        Use(Selection) => use_copy,
+        Use(Use) => use_copy,
         /// Permanently delete a copy that the app does not use
         #[command(visible_alias = "rm", after_help = examples!["app data delete shop 3f9c21d7"])]
         Delete(Selection) => delete,
@@ -46,6 +46,16 @@ pub struct Selection {
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
+}
+
+/// Arguments of `app data use`.
+#[derive(Debug, Args)]
+pub struct Use {
+    #[command(flatten)]
+    selection: Selection,
+    /// Show the steps and which writes would be lost, and change nothing
+    #[arg(long)]
+    dry_run: bool,
 }
 
 async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
@@ -95,7 +105,11 @@ async fn find(session: &Session<'_>, app: &str, prefix: &str) -> Result<Option<D
     Ok(copies.pop().filter(|_| copies.is_empty()))
 }
 
-async fn use_copy(session: &mut Session<'_>, Selection { app, copy, yes }: Selection) -> Result {
+async fn use_copy(session: &mut Session<'_>, Use { selection, dry_run }: Use) -> Result {
+    let Selection { app, copy, yes } = selection;
+    if dry_run {
+        return super::plan::show(session, &app, Planned::Switch(&copy), None).await;
+    }
     if let Some(found) = find(session, &app, &copy).await? {
         if found.state == "current" {
             return Err(Failure::Refused(format!("app `{app}` already uses this copy")));

@@ -23,6 +23,7 @@ pub(crate) mod kubernetes;
 pub(crate) mod logs;
 pub(crate) mod node;
 pub(crate) mod operation;
+mod plan;
 pub(crate) mod proxy;
 mod reason;
 mod replica;

@@ -2,7 +2,8 @@
 
 use super::reason::with_quoted;
 use crate::shell::{
-    Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples, lasted, printable,
+    Cell, Details, Failure, Result, Session, Table, Tone, age, commands, count, exact, examples, lasted,
+    printable,
 };
 use clap::Args;
 use onward_api_client::client::Consistency;
@@ -26,7 +27,7 @@ commands! {
         /// Wait for an operation, and fail unless it succeeds
         #[command(after_help = examples!["operation wait 12", "operation wait 12 --timeout 10m"])]
         Wait(Which) => wait,
-        /// Cancel an operation, and wait until it has reverted its changes
+        /// Cancel an operation, and wait until it has reverted its unfinished steps
         #[command(after_help = examples!["operation cancel 12", "operation cancel 12 --yes"])]
         Cancel(Cancel) => cancel,
     }
@@ -59,13 +60,21 @@ pub struct Cancel {
     yes: bool,
 }
 
-/// The name of the subject, without its kind.
+/// The subject, with its kind unless it is an app.
 fn name(operation: &Operation) -> String {
-    printable(operation.subject.split_once('/').map_or("", |(_, name)| name))
+    printable(
+        operation
+            .subject
+            .strip_prefix("app/")
+            .unwrap_or(&operation.subject),
+    )
 }
 
 fn title(operation: &Operation) -> String {
     let Operation { id, kind, .. } = operation;
+    if kind == "site_switch" {
+        return format!("the move of app data to the new site (operation {id})");
+    }
     format!(
         "the {} of `{}` (operation {id})",
         printable(kind),
@@ -93,6 +102,11 @@ fn step(operation: &Operation) -> Option<String> {
         ),
         ("reverting", _) => "returning to the previous data".to_owned(),
         ("loading", _) => format!("loading {backup}"),
+        ("moving", _) => format!(
+            "moving app data; {} left",
+            count(operation.remaining.unwrap_or(0), "app")
+        ),
+        ("deleting", _) => "deleting everything that the team owns".to_owned(),
         (other, _) => printable(other),
     })
 }
@@ -210,14 +224,25 @@ pub(super) async fn cancel_and_wait(session: &mut Session<'_>, id: u64) -> Resul
     session.output.done(&found, |found| {
         let effect = match found.value.kind.as_str() {
             "backup" | "verification" => "",
+            "evacuation" | "removal" => {
+                "; a move in progress continues, and the node stays drained until `onward node resume`"
+            }
+            "site_switch" => "; the sites stay switched, and the remaining data stays on the old site",
+            "purge" => "; the team is active again, without what was already deleted",
             _ => "; the app restarts on its previous data",
         };
         format!("canceled {}{effect}", title(&found.value))
     })
 }
 
+pub(crate) fn continues(id: u64) -> String {
+    format!(
+        "operation {id} continues; follow it with `onward operation wait {id}`, or run `onward operation cancel {id}`"
+    )
+}
+
 /// Shows each step until the operation has ended, or awaits a user. It exists at `revision`.
-pub(super) async fn follow(
+pub(crate) async fn follow(
     session: &mut Session<'_>,
     id: u64,
     revision: u64,
@@ -227,9 +252,7 @@ pub(super) async fn follow(
         .client
         .clone()
         .with_consistency(Consistency::AtLeast(revision));
-    let continues = format!(
-        "operation {id} continues; follow it with `onward operation wait {id}`, or run `onward operation cancel {id}`"
-    );
+    let continues = continues(id);
     session
         .interrupt
         .explain(Some(format!("interrupted; {continues}")));
@@ -268,7 +291,7 @@ pub(super) async fn follow(
 }
 
 /// Fails if the operation has ended without success.
-pub(super) fn check(operation: &Operation) -> Result {
+pub(crate) fn check(operation: &Operation) -> Result {
     let reason = match operation.state.as_str() {
         "running" | "succeeded" => return Ok(()),
         "canceled" => "it was canceled".to_owned(),

@@ -84,7 +84,7 @@ pub(crate) fn only(output: &mut Output, file: &Path) -> Result<Document> {
 pub(crate) fn too_much(code: &str) -> &'static str {
     match code {
         "body_too_large" | "command_too_large" | "batch_shape" => {
-            "; split the input (for example by file or by rack) and apply one part at a time"
+            "; split the input, for example by file or by rack, or run `onward apply --split`"
         }
         _ => "",
     }

@@ -5,6 +5,7 @@
 pub(crate) mod diff;
 mod explain;
 mod objects;
+mod split;
 
 use crate::deployments::{Wait, deploy_all};
 use crate::shell::{Failure, Result, Session, count, yaml};
@@ -61,6 +62,9 @@ pub struct Apply {
     /// Show what would change without applying it, like `onward plan`
     #[arg(long)]
     dry_run: bool,
+    /// Apply manifests that are too large for one revision in several; a failure leaves the earlier ones applied
+    #[arg(long, conflicts_with = "dry_run")]
+    split: bool,
     /// After applying, deploy the apps whose running release does not match the manifest. Each app keeps its current
     /// code unless the manifest changes its source
     #[arg(long)]
@@ -146,6 +150,22 @@ pub(crate) async fn apply(session: &mut Session<'_>, arguments: Apply) -> Result
 /// Applies manifests as one batch, after showing what that changes.
 async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Planned> {
     let (objects, archives) = read(session, &arguments.files.file).await?;
+    if arguments.split {
+        if session.output.is_interactive() {
+            let what = format!(
+                "apply {} in several revisions",
+                count(objects.len() as u64, "object")
+            );
+            session.output.confirm(&what, arguments.yes)?;
+        }
+        crate::deployments::compose::upload(session, &archives).await?;
+        let done = split::apply(session, objects).await?;
+        return report(
+            session,
+            done.ok_or_else(|| Failure::usage("the manifests have no objects"))?,
+        )
+        .await;
+    }
     let planned = ask(session, &objects).await?;
     let (plan, color) = (&planned.value, session.output.color());
     if !session.output.structured() {
@@ -177,6 +197,11 @@ async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Plan
         .apply(&manifest)
         .await
         .map_err(|error| located(error, &objects))?;
+    report(session, done).await
+}
+
+/// Shows the result, and waits for new settings to take effect.
+async fn report(session: &mut Session<'_>, done: Stamped<Planned>) -> Result<Planned> {
     session.output.show(&done, |done| {
         format!(
             "{}; applied at revision {}\n",
@@ -190,6 +215,13 @@ async fn apply_batch(session: &mut Session<'_>, arguments: Apply) -> Result<Plan
         followed.map_err(|failure| failure.and("; the other objects in the manifests were applied"))?;
     }
     Ok(done.value)
+}
+
+/// Applies manifests without any output. Returns the apps that need a deploy.
+pub(crate) async fn apply_silently(session: &mut Session<'_>, files: &[PathBuf]) -> Result<Vec<String>> {
+    let (objects, _) = read(session, files).await?;
+    let done = split::apply(session, objects).await?;
+    Ok(done.map(|done| to_deploy(&done.value)).unwrap_or_default())
 }
 
 /// Prints everything as a manifest.

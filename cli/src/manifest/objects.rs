@@ -19,7 +19,7 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, Clone)]
 pub(super) struct Object {
     origin: String,
-    value: Value,
+    pub(super) value: Value,
     /// The object's document; `None` if it comes from a table.
     document: Option<Document>,
 }

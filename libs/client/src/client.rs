@@ -16,7 +16,7 @@ pub use crate::methods::files::{Download as FileDownload, Progress};
 pub use crate::methods::history::{JournalFilter, JournalRange, Topic};
 pub use crate::methods::kv::KeyRange;
 pub use crate::methods::logs::{LogFilter, Logs, WhichLogs};
-pub use crate::methods::operations::DataRequest;
+pub use crate::methods::operations::{DataRequest, Planned, SiteRequest};
 pub use crate::methods::pushes::GitAnswer;
 pub use crate::methods::storages::Export;
 pub use crate::secret::{hash, hash_digits, new_secret};

@@ -136,6 +136,7 @@ declare! {
     APP_DATA_COPY_DELETE = DELETE "/v1/apps/{app}/data/copies/{copy}";
     APP_BACKUP_VERIFY = POST "/v1/apps/{app}/backups/{number}/verify";
     APP_BACKUP_DELETE = DELETE "/v1/apps/{app}/backups/{number}";
+    APP_DATA_PLAN = GET "/v1/apps/{app}/data/plan";
     OPERATION_LIST = GET "/v1/operations";
     OPERATION_GET = GET "/v1/operations/{id}";
     OPERATION_CANCEL = POST "/v1/operations/{id}/cancel";

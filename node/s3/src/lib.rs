@@ -231,6 +231,21 @@ impl Bucket {
         }
     }
 
+    /// Copies an object of any size. Returns `false` if it does not exist.
+    pub async fn download(&self, path: &str, to: &mut impl std::io::Write) -> Result<bool> {
+        let mut chunks = match self.store.get(&self.path(path)).await {
+            Ok(found) => found.into_stream(),
+            Err(error @ object_store::Error::NotFound { .. }) if !causes(&error).contains(MISSING) => {
+                return Ok(false);
+            }
+            Err(error) => return Err(self.place.error(&error)),
+        };
+        while let Some(chunk) = std::future::poll_fn(|context| chunks.as_mut().poll_next(context)).await {
+            to.write_all(&chunk.map_err(|error| self.place.error(&error))?)?;
+        }
+        Ok(true)
+    }
+
     pub async fn begin(&self, path: &str) -> Result<Upload> {
         let path = self.path(path);
         let begun = self.store.put_multipart(&path).await;

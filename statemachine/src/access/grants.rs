@@ -35,7 +35,7 @@ pub enum Objects<'a> {
 }
 
 impl<'a> Objects<'a> {
-    pub(crate) const ONLY: Objects<'static> = Objects::One(b"");
+    pub const ONLY: Objects<'static> = Objects::One(b"");
 
     pub fn named(name: &'a (impl AsRef<str> + ?Sized)) -> Self {
         Objects::One(name.as_ref().as_bytes())

@@ -6,6 +6,7 @@ mod command;
 mod counting;
 mod decision;
 mod describe;
+mod identity;
 mod ids;
 mod key;
 pub mod mutant;
@@ -22,6 +23,7 @@ pub use counting::CountingView;
 pub use decision::{Accepted, Context, Decision, NoReply, Stop};
 pub(crate) use describe::{Describe, Tables};
 pub use describe::{Row, text};
+pub(crate) use identity::object_id;
 pub use ids::{
     Actor, CommandId, Generation, Millis, NameError, NodeId, Revision, check_label, check_label_key,
     check_label_value, check_length,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-/// All but the first two replace an app's data. An app has one of those at a time, which supersedes its other operations.
+/// See [`Activity`](crate::deployments::data::Activity) for the kinds that exclude each other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Kind {
     Backup,
@@ -21,6 +21,14 @@ pub enum Kind {
     Import,
     /// A member of a replicated database, or the client of an external one, starts again with an empty directory.
     Rebuild,
+    /// The move of all app data off a drained node.
+    Evacuation,
+    /// An evacuation that ends with the removal of its agent.
+    Removal,
+    /// The move of all app data off the servers of the formerly active site.
+    SiteSwitch,
+    /// The deletion of a team with everything that it owns.
+    Purge,
 }
 
 /// | Kind | Steps |
@@ -32,6 +40,8 @@ pub enum Kind {
 /// | Switch, undo | `Switching`, `Starting` |
 /// | Rebuild | `Switching` |
 /// | Import, and a restore or undo on an external database | `Saving`, `Loading` |
+/// | Evacuation, removal, site switch | `Moving` |
+/// | Purge | `Deleting` |
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Step {
     Queued,
@@ -50,4 +60,7 @@ pub enum Step {
     Reverting,
     /// A hook loads a dump into the running database, at most once. Only another load can reverse it.
     Loading,
+    /// The apps of each node take turns to move. Each move is an operation too.
+    Moving,
+    Deleting,
 }

@@ -3,6 +3,7 @@ use crate::core::{Actor, Millis, NodeId};
 use crate::deployments::apps::Name;
 use crate::deployments::data;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fmt;
 
 /// Never reused, even after the cluster is restored.
@@ -12,6 +13,9 @@ pub struct Id(pub u64);
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Subject {
     App(Name),
+    Node(NodeId),
+    Team(String),
+    Site,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -34,6 +38,8 @@ pub enum Fact {
     Node(NodeId),
     /// The output of a hook that succeeded.
     Notes(String),
+    /// The nodes that the data leaves.
+    Sources(BTreeSet<NodeId>),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +62,14 @@ pub enum Failure {
     /// With the hook's output.
     #[error("{}", not_verified(*.0, .1))]
     NotVerified(data::VerifyOutcome, String),
+    /// The first of `count` apps whose data has not moved, and the failure of its move.
+    #[error("{}", not_moved(app, *node, reason.as_deref(), *count))]
+    NotMoved {
+        app: Name,
+        node: NodeId,
+        reason: Option<String>,
+        count: u64,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -84,17 +98,30 @@ fn not_verified(outcome: data::VerifyOutcome, output: &str) -> String {
     }
 }
 
+fn not_moved(app: &Name, node: NodeId, reason: Option<&str>, count: u64) -> String {
+    let reason = reason.unwrap_or("it was not moved");
+    let total = if count > 1 {
+        format!("{count} apps have not moved; ")
+    } else {
+        String::new()
+    };
+    format!("{total}the data of app `{app}` is still on node {node}: {reason}")
+}
+
 impl fmt::Display for Id {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-/// The stored form in keys, and the object's name in the API.
+/// The object's name in the API.
 impl fmt::Display for Subject {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Subject::App(app) => write!(f, "app/{app}"),
+            Subject::Node(node) => write!(f, "node/{node}"),
+            Subject::Team(team) => write!(f, "team/{team}"),
+            Subject::Site => f.write_str("site"),
         }
     }
 }

@@ -68,6 +68,13 @@ pub struct Team {
     pub modified: Revision,
 }
 
+impl Team {
+    /// Tells the team from every earlier and later one of its name.
+    pub fn id(&self, name: &str) -> uuid::Uuid {
+        crate::core::object_id("team", name, self.created)
+    }
+}
+
 /// A kind of object that teams own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Owned {

@@ -1,6 +1,6 @@
 //! Restores that may use the backup of another app, or an uploaded one, which is first added to the app's own.
 
-use super::{no_backup, propose};
+use super::{no_backup, plan, replace};
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -152,7 +152,7 @@ pub(super) async fn import(
     }
     let backup = Some(add(&app, &target, foreign).await?);
     let node = import.node.map(NodeId);
-    propose(&app, call, name, BackupCommand::Restore { backup, node }).await
+    replace(&app, call, name, BackupCommand::Restore { backup, node }).await
 }
 
 pub(super) async fn recover(
@@ -163,7 +163,7 @@ pub(super) async fn recover(
 ) -> Answer {
     let name = Name(name);
     let source = from.map_or(name.clone(), |from| Name(app.stored_app(&from)));
-    let target = to.map(|time| Millis(time.0.timestamp_millis().try_into().unwrap_or(0)));
+    let target = plan::recovery_target(to);
     if source != name {
         may_read_data(&app, &source)?;
         let planned = app.read(Fresh::default(), |view| {
@@ -181,7 +181,11 @@ pub(super) async fn recover(
         }
     }
     let node = node.map(NodeId);
-    app.propose(call, DirectoryCommand::Recover { source, target, node }.on(&name))
-        .await?
-        .answer_receipt()
+    plan::begin(
+        &app,
+        call,
+        &name,
+        DirectoryCommand::Recover { source, target, node }.on(&name),
+    )
+    .await
 }

@@ -4,6 +4,7 @@ mod download;
 mod import;
 
 use super::data::copies::is_in_service;
+use super::data::plan;
 use super::{missing, number};
 use crate::convert::time;
 use crate::server::answer::Answer;
@@ -189,8 +190,9 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     found.await?.or_else(|| missing(&name))?.answer()
 }
 
-async fn propose(app: &App, call: Call, name: String, command: BackupCommand) -> Answer {
-    app.propose(call, command.on(&Name(name))).await?.answer_receipt()
+async fn replace(app: &App, call: Call, name: String, command: BackupCommand) -> Answer {
+    let name = Name(name);
+    plan::begin(app, call, &name, command.on(&name)).await
 }
 
 async fn delete(app: App, Path((name, text)): Path<(String, String)>, call: Call) -> Answer {
@@ -220,13 +222,13 @@ async fn back_up(
     call: Call,
     OptionalParams(BackUp { full }): OptionalParams<BackUp>,
 ) -> Answer {
-    if full == Some(true) {
-        return app
-            .propose(call, DirectoryCommand::AskForFullBackup.on(&Name(name)))
-            .await?
-            .answer_receipt();
-    }
-    propose(&app, call, name, BackupCommand::Ask).await
+    let name = Name(name);
+    let command = if full == Some(true) {
+        DirectoryCommand::AskForFullBackup.on(&name)
+    } else {
+        BackupCommand::Ask.on(&name)
+    };
+    app.propose(call, command).await?.answer_receipt()
 }
 
 async fn restore(
@@ -236,7 +238,7 @@ async fn restore(
     MaybeJson(Restore { backup, node }): MaybeJson<Restore>,
 ) -> Answer {
     let node = node.map(NodeId);
-    propose(&app, call, name, BackupCommand::Restore { backup, node }).await
+    replace(&app, call, name, BackupCommand::Restore { backup, node }).await
 }
 
 fn no_backup(app: &Name) -> Problem {
@@ -245,5 +247,5 @@ fn no_backup(app: &Name) -> Problem {
 }
 
 async fn move_to(app: App, Path(name): Path<String>, call: Call, Json(Move { node }): Json<Move>) -> Answer {
-    propose(&app, call, name, BackupCommand::Move { node: NodeId(node) }).await
+    replace(&app, call, name, BackupCommand::Move { node: NodeId(node) }).await
 }

@@ -1,6 +1,6 @@
 //! `/v1/apps/{app}/data/copies`: the directories that the nodes have of an app.
 
-use super::alarms;
+use super::{alarms, plan};
 use crate::convert::time;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -124,7 +124,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
 }
 
 /// The copy whose ID begins with `prefix`.
-async fn find(app: &App, name: &Name, prefix: &str) -> Result<Directory, Problem> {
+pub(super) async fn find(app: &App, name: &Name, prefix: &str) -> Result<Directory, Problem> {
     let row = app.read(Fresh::default(), |view| data::directories(view, name));
     let mut copies = row.await?.value.copies;
     copies.retain(|copy| copy.id().to_string().starts_with(prefix));
@@ -167,9 +167,13 @@ async fn use_copy(app: App, Path((name, copy)): Path<(String, String)>, call: Ca
     let name = Name(name);
     let copy = find(&app, &name, &copy).await?;
     check_in_service(&app, &name, &copy)?;
-    app.propose(call, DirectoryCommand::Use { id: copy.id() }.on(&name))
-        .await?
-        .answer_receipt()
+    plan::begin(
+        &app,
+        call,
+        &name,
+        DirectoryCommand::Use { id: copy.id() }.on(&name),
+    )
+    .await
 }
 
 async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
@@ -206,9 +210,7 @@ async fn undo(app: App, Path(name): Path<String>, call: Call) -> Answer {
     {
         check_in_service(&app, &name, copy)?;
     }
-    app.propose(call, DirectoryCommand::Undo.on(&name))
-        .await?
-        .answer_receipt()
+    plan::begin(&app, call, &name, DirectoryCommand::Undo.on(&name)).await
 }
 
 async fn load(

@@ -2,6 +2,7 @@
 
 mod alarms;
 pub(crate) mod copies;
+pub(crate) mod plan;
 pub(crate) mod stranded;
 
 pub(crate) use alarms::{critical, stray_data};
@@ -196,6 +197,7 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
             )
         }
         DirectoryEvent::EvacuationRequested => ("move_requested", None),
+        DirectoryEvent::EvacuationWithdrawn => ("move_withdrawn", None),
         DirectoryEvent::AbsenceSet { absence: Some(_) } => ("node_left", None),
         DirectoryEvent::AbsenceSet { absence: None } => ("node_returned", None),
         DirectoryEvent::Interrupted => ("interrupted", None),

@@ -5,13 +5,15 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::{Read, query};
-use crate::server::problem::{self, NODE_HAS_DATA, Problem};
-use crate::server::request::{Call, Fresh, Params, Path};
+use crate::server::problem::{self, Coded, NODE_HAS_DATA, Problem};
+use crate::server::request::{Call, Fresh, OptionalParams, Params, Path};
 use crate::wire::app_data::{NodeData, StrandedApp};
+use crate::wire::operations::Receipt;
 use onward_node::{Proposal, ProposeError};
 use onward_statemachine::deployments::data::{self, DirectoryCommand, StrandedData};
 use onward_statemachine::deployments::{agents, nodes};
-use onward_statemachine::{Actor, Command, NodeId, system};
+use onward_statemachine::operations::{self, site};
+use onward_statemachine::{Actor, Command, NodeId, Outcome, Reply, system};
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -28,13 +30,20 @@ endpoints! {
     /// List the app data that would be stranded if a node were taken out of service
     NODE_DATA => list, Only(Read, Cluster), query<Read>, answer<NodeData>;
     /// Drain a node, and move its app data to other nodes (stops and restarts those apps)
-    NODE_EVACUATE => evacuate, All(Write, Cluster), writes, done;
+    NODE_EVACUATE => evacuate, All(Write, Cluster), writes, query<Evacuate>, answer<Receipt>;
 }
 
 query! {
     LeaveData {
         /// Set to `true` to continue even if app data stays behind on the node.
         leave_data: Option<bool>,
+    }
+}
+
+query! {
+    Evacuate {
+        /// Set to `true` to remove the agent once its data has moved. This requires feature level 13.
+        remove: Option<bool>,
     }
 }
 
@@ -143,29 +152,46 @@ async fn check_places(
     }))
 }
 
-/// Tells the scheduler to move this data off its nodes, which are drained or observers.
-pub(crate) async fn carry(app: &App, actor: &Actor, stranded: &[StrandedData]) -> Result<(), Problem> {
-    let dependencies = &app.dependencies;
-    let deadline = tokio::time::Instant::now() + ACTIVATION_TIME;
+fn records_operations(app: &App) -> bool {
+    app.dependencies.reader.read(system::gate).feature_level >= operations::FEATURE_LEVEL
+}
+
+/// Has the scheduler move this data off its nodes, which are drained or observers.
+pub(crate) async fn carry(app: &App, actor: &Actor, stranded: &[StrandedData]) -> Result<Receipt, Problem> {
+    if records_operations(app) && !stranded.is_empty() {
+        let servers = stranded.iter().map(|data| data.node).collect();
+        let command = Command::Operations(site::Command::LeaveSite { servers });
+        let operation = match propose_once_active(app, actor, command).await? {
+            Reply::Operations(site::Reply::Operation(id)) => Some(id.0),
+            _ => None,
+        };
+        return Ok(Receipt { operation });
+    }
     for some in stranded.chunks(BATCH_MAX) {
         let leave = |data: &StrandedData| DirectoryCommand::Evacuate.on(&data.app);
-        let command = Command::Batch(some.iter().map(leave).collect());
-        loop {
-            let proposal = Proposal::new(actor.clone(), command.clone());
-            match dependencies
-                .proposer
-                .propose(proposal, dependencies.limits.deadline_ms)
-                .await
-            {
-                Ok(_) => break,
-                Err(ProposeError::Observer) if tokio::time::Instant::now() < deadline => {
-                    tokio::time::sleep(Duration::from_millis(50)).await;
-                }
-                Err(error) => return Err(problem::not_proposed(&error)),
+        propose_once_active(app, actor, Command::Batch(some.iter().map(leave).collect())).await?;
+    }
+    Ok(Receipt { operation: None })
+}
+
+async fn propose_once_active(app: &App, actor: &Actor, command: Command) -> Result<Reply, Problem> {
+    let dependencies = &app.dependencies;
+    let deadline = tokio::time::Instant::now() + ACTIVATION_TIME;
+    loop {
+        let proposal = Proposal::new(actor.clone(), command.clone());
+        match dependencies
+            .proposer
+            .propose(proposal, dependencies.limits.deadline_ms)
+            .await
+        {
+            Ok(Outcome::Accepted { reply, .. }) => return Ok(reply),
+            Ok(Outcome::Refused { revision, refusal }) => return Err(problem::refused(revision, &refusal)),
+            Err(ProposeError::Observer) if tokio::time::Instant::now() < deadline => {
+                tokio::time::sleep(Duration::from_millis(50)).await;
             }
+            Err(error) => return Err(problem::not_proposed(&error)),
         }
     }
-    Ok(())
 }
 
 async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> Answer {
@@ -187,7 +213,12 @@ async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> An
     found.await?.answer()
 }
 
-async fn evacuate(app: App, Path(node): Path<u64>, call: Call) -> Answer {
+async fn evacuate(
+    app: App,
+    Path(node): Path<u64>,
+    call: Call,
+    OptionalParams(Evacuate { remove }): OptionalParams<Evacuate>,
+) -> Answer {
     let node = NodeId(node);
     let stranded = find(&app, &BTreeSet::from([node])).await?;
     let is_kubernetes = app
@@ -209,6 +240,23 @@ async fn evacuate(app: App, Path(node): Path<u64>, call: Call) -> Answer {
     let observers = app.dependencies.cluster.status().observers;
     let unavailable = observers.iter().map(|it| it.id).chain([node]).collect();
     check_places(&app, &stranded, &unavailable).await?;
+    let removes = remove == Some(true);
+    if removes
+        && (is_kubernetes
+            || app
+                .dependencies
+                .reader
+                .read(|view| agents::get(view, node))
+                .is_none())
+    {
+        let refusal = agents::Refusal::NotFound { node };
+        return Err(refusal.code().because(refusal.to_string()));
+    }
+    // As a plain drain, this refuses node 0.
+    if records_operations(&app) && node.0 != 0 {
+        let command = Command::Operations(site::Command::Evacuate { node, removes });
+        return app.propose(call, command).await?.answer_receipt();
+    }
     let actor = call.actor.clone();
     let drain = Command::Nodes(nodes::Command::Drain { node });
     let done = app.propose(call, drain).await?;

@@ -7,7 +7,7 @@ use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     self, Absence, BackupCommand, DirectoryCommand, Load, LoadOutcome, LoadStep, Operation, Purpose,
-    Restoring, StartFailure, VerifyOutcome,
+    Restoring, StartFailure, VerifyOutcome, Work,
 };
 use onward_statemachine::deployments::instances;
 use onward_statemachine::mutant::{self, Mutant};
@@ -38,9 +38,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
 
 /// Whether the app's data needs nothing before its next backup.
 pub(super) fn is_settled(planner: &Planner<'_>, app: &App) -> bool {
-    app.backups.asked.is_none()
-        && app.backups.restoring.is_none()
-        && app.directories.operation.is_none()
+    app.admits(Work::Maintenance)
         && app
             .home()
             .is_none_or(|node| planner.placer.takes_work(node).is_ok())
@@ -351,9 +349,7 @@ impl Step<'_, '_> {
             };
             return (!runs).then(|| interrupt.on(self.name));
         }
-        let is_busy = app.directories.operation.is_some()
-            || app.backups.restoring.is_some()
-            || app.backups.asked.is_some();
+        let is_busy = !app.admits(Work::Maintenance);
         if app.addon.is_none() || !self.planner.can_revert || !runs || is_busy || self.is_being_set_up() {
             return None;
         }

@@ -5,7 +5,7 @@ use crate::state::{App, Membership};
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::replication::{self, MemberState};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{Absence, DirectoryCommand};
+use onward_statemachine::deployments::data::{Absence, DirectoryCommand, Work};
 use onward_statemachine::deployments::nodes::Exclusion;
 use onward_statemachine::{Command, Millis};
 
@@ -21,8 +21,7 @@ pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
     if member.group.service() == name {
         alarms(planner, member);
     }
-    let is_busy = app.directories.operation.is_some() || app.backups.restoring.is_some();
-    if !app.running || is_busy {
+    if !app.running || !app.admits(Work::DatabaseChange) {
         return;
     }
     let command = switch_over(planner, name, app, member)

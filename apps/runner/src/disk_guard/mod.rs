@@ -92,6 +92,7 @@ struct Stopped {
 #[derive(Default)]
 struct State {
     disks: BTreeMap<u64, Disk>,
+    data_device: Option<u64>,
     runtime_directory: Option<(Option<PathBuf>, Instant)>,
     baselines: BTreeMap<Resource, Baseline>,
     stopped: BTreeMap<Name, Stopped>,
@@ -194,7 +195,7 @@ impl DiskGuard {
             file_systems: state
                 .disks
                 .values()
-                .map(|disk| disk.usage(&state.kernel))
+                .map(|disk| disk.usage(&state.kernel, state.data_device))
                 .collect(),
             team_bytes: usage,
         });
@@ -236,6 +237,9 @@ impl DiskGuard {
         let measured = tokio::task::spawn_blocking(measure).await.unwrap_or_default();
         let earlier = std::mem::take(&mut state.disks);
         for (now, path) in measured {
+            if path == self.store.directory() {
+                state.data_device = Some(now.device);
+            }
             let has_log = self.is_server && path == self.directory;
             let reserve = reserve(now.total, has_log, self.settings.get().disk_reserve_mib);
             let disk = Disk::new(path, now, reserve, earlier.get(&now.device));
@@ -492,7 +496,7 @@ impl Disk {
         }
     }
 
-    fn usage(&self, kernel: &KernelLimits) -> FileSystemUsage {
+    fn usage(&self, kernel: &KernelLimits, data_device: Option<u64>) -> FileSystemUsage {
         FileSystemUsage {
             directory: self.path.display().to_string(),
             free_bytes: self.now.free.bytes,
@@ -502,6 +506,7 @@ impl Disk {
             total_inodes: self.now.total.inodes,
             is_nearly_full: self.is_short,
             has_kernel_quotas: kernel.applies_to(self.now.device),
+            has_app_data: data_device == Some(self.now.device),
         }
     }
 }

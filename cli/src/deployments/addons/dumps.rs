@@ -1,6 +1,6 @@
 //! `onward addon export`, `import` and `copy`: dumps through the add-on's hook.
 
-use super::{Target, hook};
+use super::{Target, hook, lifecycle};
 use crate::deployments::declare::is_too_old;
 use crate::deployments::reason::with_quoted;
 use crate::deployments::{backup_files, backups, exec, operation, replica};
@@ -8,12 +8,15 @@ use crate::files::put;
 use crate::shell::{Failure, Result, Session, may_write, printable, private_temporary_for, size};
 use clap::Args;
 use onward_api_client::client::{CommandOutput, DataRequest, WhichInstance};
+use onward_api_client::wire::addons::AddonOptions;
 use onward_api_client::wire::app_data::LoadDump;
 use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+const CREATION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Stores standard input in the replica and prints its path. An earlier upload that was never loaded is deleted.
 const UPLOAD: &str = r#"prefix=${TMPDIR:-/tmp}/onward-import
 rm -f "$prefix".*
@@ -149,6 +152,49 @@ pub(super) async fn import(
         .confirm(&format!("replace all data in {target} with {name}"), options.yes)?;
     let bytes = restore(session, &target, source, &options).await?;
     report(session, &target, bytes, &format!("imported {name} into {target}"))
+}
+
+/// Adds an add-on unless it exists, and imports a dump unless it has had an import. Returns whether it did.
+pub(crate) async fn create_from_dump(
+    session: &mut Session<'_>,
+    app: &str,
+    kind: &str,
+    options: Option<&AddonOptions>,
+    dump: &Path,
+) -> Result<bool> {
+    let target = Target {
+        app: app.to_owned(),
+        kind: kind.to_owned(),
+    };
+    let existing = target.find(&session.client).await?;
+    if let Some(service) = existing.as_ref().and_then(|it| it.value.service_app.as_ref())
+        && session
+            .client
+            .app_backups(service)
+            .await
+            .is_ok_and(|it| it.value.last_import.is_some_and(|it| it.loaded))
+    {
+        return Ok(false);
+    }
+    let options = options.filter(|it| **it != AddonOptions::default());
+    let requested = lifecycle::request(session, &target, options, false).await?;
+    let addon = lifecycle::settle(session, &target, requested.revision, CREATION_TIMEOUT).await?;
+    let addon = addon
+        .ok_or_else(|| Failure::Refused(format!("{target} was removed meanwhile")))?
+        .value;
+    if let Some(reason) = addon.failure.or(addon.options_error) {
+        return Err(Failure::Refused(format!(
+            "cannot create {target}: {}",
+            with_quoted(&reason)
+        )));
+    }
+    let source =
+        File::open(dump).map_err(|error| Failure::Refused(format!("{}: {error}", dump.display())))?;
+    let options = ReplaceOptions {
+        no_backup: existing.is_none(),
+        yes: true,
+    };
+    restore(session, &target, source, &options).await.map(|_| true)
 }
 
 pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Result {

@@ -210,7 +210,7 @@ fn check_applied(target: &Target, addon: &Addon, options: &AddonOptions) -> Resu
     }
 }
 
-async fn request(
+pub(super) async fn request(
     session: &Session<'_>,
     Target { app, kind }: &Target,
     options: Option<&AddonOptions>,

@@ -7,7 +7,7 @@ mod options;
 mod restore;
 mod upgrade;
 
-pub(crate) use dumps::save_dump;
+pub(crate) use dumps::{create_from_dump, save_dump};
 pub(super) use lifecycle::await_restored;
 pub(super) use members::{has_member, warn_of_members};
 pub(crate) use restore::restore_backup;

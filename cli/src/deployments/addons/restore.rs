@@ -2,10 +2,10 @@
 
 use super::{POLL_INTERVAL, START_TIMEOUT, Target};
 use crate::deployments::declare::has_code;
-use crate::deployments::{backups, replica};
+use crate::deployments::{backups, plan, replica};
 use crate::shell::{Failure, Result, Session, exact, moment, printable};
 use clap::Args;
-use onward_api_client::client::DataRequest;
+use onward_api_client::client::{DataRequest, Planned};
 use onward_api_client::wire::Time;
 use onward_api_client::wire::app_data::{Recover, RecoverablePeriod};
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ pub struct Restore {
     #[arg(long, value_name = "TIME", value_parser = point, conflicts_with_all = ["backup", "undo"])]
     to: Option<Point>,
     /// Recover into the add-on of this other app, and leave the original running
-    #[arg(long, value_name = "OTHER_APP", requires = "to")]
+    #[arg(long, value_name = "OTHER_APP", requires = "to", conflicts_with = "dry_run")]
     into: Option<String>,
 }
 
@@ -75,6 +75,13 @@ pub(super) async fn restore(
         .step(&format!("{target} runs as app {}", printable(&source)));
     if into.is_none() && !options.undo {
         super::warn_of_members(session, &source).await;
+    }
+    if options.dry_run {
+        let Some(Point(to)) = to else {
+            return backups::restore_own(session, source, options).await;
+        };
+        let node = options.node(session).await?;
+        return plan::show(session, &source, Planned::Recovery(to), node).await;
     }
     let Some(Point(to)) = to else {
         if options.is_default() {

@@ -4,6 +4,7 @@ use super::resolve;
 use crate::access::invitation::warn_if_shortened;
 use crate::shell::{Failure, LabelChange, Result, Session, changes_of, duration, label_change};
 use clap::{ArgGroup, Args};
+use onward_api_client::client::SiteRequest;
 use onward_api_client::client::{hash_digits, new_secret};
 use onward_api_client::wire::nodes::{self, Agent, Roles};
 use serde::Serialize;
@@ -180,7 +181,18 @@ pub(super) async fn remove(session: &mut Session<'_>, Remove { node, data, yes }
             .output
             .message("warning: this is the last agent, so apps will run on the servers");
     }
-    data.prepare(session, node, &action, yes).await?;
+    if data.confirm(session, node, &action, yes).await? {
+        let requested = session
+            .client
+            .operation_begin_on_site(SiteRequest::EvacuateAndRemove(node))
+            .await?;
+        if let Some(revision) = super::data::wait_until_moved(session, &requested, &[node]).await? {
+            let done = serde_json::json!({ "revision": revision });
+            return session
+                .output
+                .done(&done, |_| format!("agent {node} removed at revision {revision}"));
+        }
+    }
     let done = if data.leave_data {
         session.client.node_remove_leaving_data(node).await?
     } else {

@@ -1,10 +1,13 @@
 //! What the commands that take a node out of service do about its app data.
 
+use crate::deployments::operation;
 use crate::deployments::reason::with_quoted;
 use crate::shell::{Failure, Result, Session, exact, printable};
 use clap::Args;
-use onward_api_client::client::{Client, Error};
+use onward_api_client::client::{Client, Error, SiteRequest};
+use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::StrandedApp;
+use onward_api_client::wire::operations::Receipt;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
@@ -52,6 +55,23 @@ impl DataOptions {
         action: &str,
         yes: bool,
     ) -> Result {
+        if self.confirm(session, node, action, yes).await? {
+            session.output.message(&format!(
+                "if you interrupt this command, the data keeps moving; run it again to {action}"
+            ));
+            move_away(session, node).await?;
+        }
+        Ok(())
+    }
+
+    /// Asks for confirmation of `action`. Returns whether the node has data that must move first.
+    pub(super) async fn confirm(
+        &self,
+        session: &mut Session<'_>,
+        node: u64,
+        action: &str,
+        yes: bool,
+    ) -> Result<bool> {
         let (apps, deleted) = match session.client.node_data(node).await {
             Ok(found) => (found.value.apps, found.value.deleted_apps),
             // The server checks again, so a caller who may not read the list can continue.
@@ -64,17 +84,17 @@ impl DataOptions {
         }
         let names = describe(&apps);
         if apps.is_empty() {
-            session.output.confirm(action, yes)
+            session.output.confirm(action, yes).map(|()| false)
         } else if self.leave_data {
             session.output.message(&format!(
                 "warning: the data of these apps stays on node {node}: {names}"
             ));
-            session.output.confirm(action, yes)
+            session.output.confirm(action, yes).map(|()| false)
         } else if self.move_data {
             session
                 .output
                 .confirm(&format!("move the data of {names}, and then {action}"), yes)?;
-            move_away(session, node).await
+            Ok(true)
         } else {
             Err(Failure::Refused(format!(
                 "node {node} stores the data of {names}; pass --move-data to move it to other nodes first, or --leave-data \
@@ -85,12 +105,29 @@ impl DataOptions {
 }
 
 pub(super) async fn move_away(session: &mut Session<'_>, node: u64) -> Result {
-    session.client.node_evacuate(node).await?;
-    wait_until_moved(session, &[node]).await
+    let requested = session
+        .client
+        .operation_begin_on_site(SiteRequest::Evacuate(node))
+        .await?;
+    wait_until_moved(session, &requested, &[node]).await.map(drop)
 }
 
-/// Follows the moves off these nodes, and fails if any data stays.
-pub(crate) async fn wait_until_moved(session: &mut Session<'_>, nodes: &[u64]) -> Result {
+/// Follows the moves off these nodes, and fails if any data stays. Returns the revision at which its operation had ended.
+pub(crate) async fn wait_until_moved(
+    session: &mut Session<'_>,
+    requested: &Stamped<Receipt>,
+    nodes: &[u64],
+) -> Result<Option<u64>> {
+    let Some(id) = requested.value.operation else {
+        return wait_without_operation(session, nodes).await.map(|()| None);
+    };
+    let ended = operation::follow(session, id, requested.revision, session.timeout).await?;
+    operation::check(&ended.value)?;
+    Ok(Some(ended.revision))
+}
+
+/// Below feature level 13.
+async fn wait_without_operation(session: &mut Session<'_>, nodes: &[u64]) -> Result {
     let started = Instant::now();
     let mut announced = BTreeSet::new();
     let mut notice_at = Some(started + NOTICE_AFTER);

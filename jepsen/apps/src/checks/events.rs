@@ -14,6 +14,7 @@ use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, DirectoryEvent, Operation, Purpose, TaskFiles,
 };
 use onward_statemachine::deployments::jobs;
+use onward_statemachine::operations::{self, Kind, Outcome, Subject, site};
 use onward_statemachine::{Command, Event, recovery, teams};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -57,6 +58,7 @@ impl State {
                 Event::Apps(apps::Event::Removed { name }) => drop(changed.insert(name)),
                 Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
                 Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
+                Event::Operations(event) => self.follow_evacuation(event),
                 Event::Trash(event) => self.follow_trash(event),
                 // The lost part of the log may have restored or destroyed any entry.
                 Event::Recovery(recovery::Event::Began { .. }) => self.trashed.clear(),
@@ -85,6 +87,24 @@ impl State {
                     Some(app),
                     format!("the backups of `{app}` are deleted with the last copy of writes {lost}"),
                 );
+            }
+        }
+    }
+
+    fn follow_evacuation(&mut self, event: &site::Event) {
+        if let site::Event::Recorded {
+            subject: Subject::Node(node),
+            event:
+                operations::Event::Ended {
+                    kind,
+                    outcome: Outcome::Succeeded,
+                    ..
+                },
+        } = *event
+        {
+            self.check_departure(node);
+            if kind == Kind::Removal {
+                self.leave(node);
             }
         }
     }

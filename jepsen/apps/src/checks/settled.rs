@@ -8,7 +8,7 @@ use onward_node::alarms::{Alarm, AppAlarm};
 use onward_statemachine::deployments::addons::{self, State as AddonState};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances, jobs};
-use onward_statemachine::{Fault, NodeId, View, check, teams};
+use onward_statemachine::{Fault, NodeId, View, check, operations, teams};
 use std::collections::BTreeSet;
 use tokio::time::Instant;
 
@@ -126,6 +126,13 @@ impl State {
                 self.read(|view| Workload::Shop.owner(view)),
                 "the team is being deleted".to_owned(),
             ));
+        }
+        // While an app has unfinished work, an evacuation or a purge may be waiting for it.
+        if all.is_empty() {
+            let running = self.read(operations::in_progress_on_site).into_iter();
+            all.extend(
+                running.map(|(id, it)| (None, format!("operation {id} on {} has not ended", it.subject))),
+            );
         }
         all.extend(self.orphans().into_iter().map(|text| (None, text)));
         all

@@ -239,7 +239,7 @@ impl Apps for Server {
         unsimulated()
     }
     fn disks(&self, _: NodeId) -> BoxFuture<'_, Option<DiskReport>> {
-        unsimulated()
+        Box::pin(async { None })
     }
     fn data_bytes(&self) -> BoxFuture<'_, Option<u64>> {
         unsimulated()

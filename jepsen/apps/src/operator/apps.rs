@@ -39,7 +39,7 @@ async fn release(call: &Call, is_broken: bool) -> Done {
                 .is_some_and(|it| it.spec.delivery.parent.is_none()) =>
         {
             change(call, &workload.app(), |spec| {
-                workloads::set_broken(spec, is_broken)
+                workloads::set_broken(spec, is_broken);
             })
             .await?;
         }

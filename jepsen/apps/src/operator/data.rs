@@ -9,7 +9,7 @@ use onward_statemachine::deployments::addons::{self, Options, Upgrade, replicati
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, TaskFiles};
 use onward_statemachine::deployments::instances;
-use onward_statemachine::operations::{self, Fact, Id, Operation, Outcome, Subject};
+use onward_statemachine::operations::{self, Fact, Id, Operation, Outcome};
 use onward_statemachine::{Command, NodeId};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -43,7 +43,7 @@ pub async fn cancel(call: &Call) -> Done {
     for _ in 0..CANCEL_POLLS {
         tokio::time::sleep(CANCEL_INTERVAL).await;
         let seen = call.site.read(|view| {
-            let running = operations::in_progress(view, &Subject::App(app.clone()))?;
+            let running = operations::in_progress(view, &app)?;
             let progress = |(id, _): (Id, _)| Ok((id, data::progress(view, &app, id)?));
             call.pick(running).map(progress).transpose()
         });

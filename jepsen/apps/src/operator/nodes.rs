@@ -27,8 +27,18 @@ pub async fn drain(call: &Call) -> Done {
         .await
 }
 
+/// One in four also removes an agent, and one in three is canceled. The client does not wait.
 pub async fn evacuate(call: &Call) -> Done {
-    call.api.post(&format!("nodes/{}/evacuate", node(call)?)).await
+    let node = node(call)?;
+    let is_agent = call.site.read(|view| agents::get(view, node)).is_some();
+    let removes = is_agent && call.choice % 4 == 3;
+    let path = format!("nodes/{node}/evacuate?remove={removes}");
+    let id = call.api.begin(&path, None).await?.operation?;
+    if call.choice % 3 == 2 {
+        call.site.sleep(0..=6000).await;
+        call.api.post(&format!("operations/{id}/cancel")).await?;
+    }
+    Some(())
 }
 
 /// Resumes all drained nodes.

@@ -51,6 +51,7 @@ stamped_decoders! {
     Page<trash::Entry>,
     trash::Restored,
     operations::Receipt,
+    operations::Plan,
     operations::Operation,
     Page<operations::Operation>,
     app_history::EnvVariables,

@@ -54,6 +54,9 @@ pub struct Usage {
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 pub struct Team {
     pub name: String,
+    /// Never reused: a later team of the same name has another ID, even after a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// The limits that are set for this team.
     pub quota: Quota,
     /// The limits in force, including the site's defaults.

@@ -93,6 +93,8 @@ const SENTENCES = {
   "apps.backups": (e) => `${BACKUP_STEPS[e.step] ?? `data: ${words(e.step)}`}${because(e.reason)}`,
   "apps.operation": (e) =>
     `${e.kind} ${e.state === "running" ? "began" : e.state} (operation ${e.operation})${because(e.reason)}`,
+  "apps.site_operation": (e) =>
+    `${words(e.kind)} of ${e.subject} ${e.state === "running" ? "began" : e.state} (operation ${e.operation})`,
   "apps.trash": (e) =>
     `trash entry ${e.entry}${e.addon ? ` (add-on ${e.addon})` : ""}: ${e.step}${because(e.reason && words(e.reason))}`,
   "apps.agent_invited": (e) => `join token created${e.machine ? ` for machine ${e.machine}` : ""}`,

@@ -248,7 +248,7 @@ fn change_version(
         return refuse(Refusal::NotFound { id: id.clone() });
     };
     let is_idle = match (addon.state, addon.service) {
-        (State::Ready { .. }, Some(service)) => data::directories(view, &service.app)?.operation.is_none(),
+        (State::Ready { .. }, Some(service)) => data::admits(view, &service.app, data::Work::DatabaseChange)?,
         _ => false,
     };
     if !is_idle {

@@ -54,7 +54,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::Removed { name } => {
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
-            crate::operations::forget(txn, &crate::operations::Subject::App(name.clone()))?;
+            crate::operations::forget(txn, name)?;
             super::indexes::write_app(txn, name, None)
         }
     }

@@ -74,6 +74,13 @@ pub struct App {
     pub modified_at: Millis,
 }
 
+impl App {
+    /// Tells the app from every earlier and later one of its name.
+    pub fn id(&self, name: &Name) -> uuid::Uuid {
+        crate::core::object_id("app", &name.0, self.created)
+    }
+}
+
 fields! {
     /// The declaration of an app, of which each release keeps a copy.
     #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

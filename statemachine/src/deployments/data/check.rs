@@ -9,7 +9,7 @@ use crate::core::{Fault, Range, Revision, View, Violation};
 use crate::deployments::addons;
 use crate::deployments::apps::{self, Name};
 use crate::log::system;
-use crate::operations::{self, Subject};
+use crate::operations;
 use std::collections::BTreeSet;
 
 /// The rules that every release has kept. A restore refuses a backup that breaks one.
@@ -155,7 +155,7 @@ fn operation_rules(
     let running = Running::read(view, app, row)?;
     let replacement = running.replacement.map(|(id, _)| id);
     let known = [running.backup, running.queued, running.verification, replacement];
-    let recorded = operations::in_progress(view, &Subject::App(app.clone()))?;
+    let recorded = operations::in_progress(view, app)?;
     let is_deleted = apps::get(view, app)?.is_none();
     let is_own_backup = backups.asked.is_some() && backups.restoring.is_none() && row.load().is_none();
     let matches = |is_recorded: bool, is_in_progress: bool| is_recorded == (is_in_progress && !is_deleted);

@@ -111,6 +111,8 @@ pub enum DirectoryEvent {
     Rebuilding,
     /// The backups of a deleted app have returned from the trash.
     Unshelved(Box<super::Shelf>),
+    /// The data no longer has to leave its node.
+    EvacuationWithdrawn,
 }
 
 pub(super) fn evolve(
@@ -326,6 +328,7 @@ pub(super) fn evolve(
         DirectoryEvent::VerificationBegan(verifying) => row.verifying = Some(*verifying),
         DirectoryEvent::VerificationEnded { backup, result } => row.end_verification(*backup, result),
         DirectoryEvent::EvacuationRequested => row.is_leaving = true,
+        DirectoryEvent::EvacuationWithdrawn => row.is_leaving = false,
         DirectoryEvent::AbsenceSet { absence } => row.absence = *absence,
         DirectoryEvent::Interrupted => {
             for copy in row.copies.iter_mut().filter(|copy| copy.order.is_some()) {

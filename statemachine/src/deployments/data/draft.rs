@@ -2,8 +2,8 @@
 
 use super::command::{Refusal, Reply, refuse};
 use super::{
-    BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Failure, Operation, backups,
-    directories, get,
+    Activity, BackupEvent, Backups, Data, Directories, Directory, DirectoryEvent, Event, Failure, Operation,
+    Work, backups, directories, get,
 };
 use crate::core::{Accepted, Context, Decision, Fault, Stop, View};
 use crate::deployments::apps::{self, App, Name};
@@ -114,8 +114,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Whether a restore, a move or a switch is in progress. A trial that waits for a stopped app to start does not count.
     pub(super) fn is_busy(&self) -> bool {
-        self.backups.restoring.is_some() || self.row.load().is_some()
+        !Activity::of(&self.row, &self.backups).admits(Work::Request)
     }
 }

@@ -12,6 +12,7 @@
 //! Owns the `app data`, `app backups`, `app directories`, `backup packs` and `wal batches` tables.
 //! Limits: [`PACKS_MAX`], [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
 
+mod activity;
 mod backups;
 mod check;
 mod command;
@@ -35,6 +36,8 @@ mod types;
 mod verification;
 mod wal;
 
+pub(crate) use activity::admits;
+pub use activity::{Activity, Work};
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::core::{Fault, NodeId, View};
 use crate::deployments::apps::Name;
-use crate::operations::{self, Fact, Id, Kind, Outcome, Step, Subject};
+use crate::operations::{self, Fact, Id, Kind, Outcome, Step};
 
 /// The kind of operation that a command may begin.
 pub(super) fn requested(command: &Command) -> Option<Kind> {
@@ -48,7 +48,7 @@ impl Running {
     pub(super) fn read(view: &dyn View, app: &Name, row: &Directories) -> Result<Running, Fault> {
         let mut running = Running::default();
         let mut backups = Vec::new();
-        for (id, kind) in operations::in_progress(view, &Subject::App(app.clone()))? {
+        for (id, kind) in operations::in_progress(view, app)? {
             match kind {
                 Kind::Backup => backups.push(id),
                 Kind::Verification => running.verification = Some(id),

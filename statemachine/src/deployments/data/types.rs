@@ -1,6 +1,6 @@
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, Tables, View};
 use crate::deployments::apps::Name;
-use crate::{keys, operations};
+use crate::keys;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -40,7 +40,4 @@ pub(crate) const TABLES: Tables = &[
     &super::directories::DIRECTORIES,
     &super::stored::PACKS,
     &super::wal::WAL,
-    &operations::OPERATIONS,
-    &operations::BY_SUBJECT,
-    &operations::LAST,
 ];

@@ -18,7 +18,7 @@ pub enum Exclusion {
 }
 
 impl Exclusion {
-    fn text(self) -> &'static str {
+    pub fn text(self) -> &'static str {
         match self {
             Exclusion::Lacks(Resource::Gpus) => "not enough free GPUs",
             Exclusion::Lacks(Resource::Memory) => "not enough unreserved memory",

@@ -134,10 +134,7 @@ fn form(
         }
     }
     // The service app restarts under Patroni.
-    if addon.is_removing()
-        || data::directories(view, &service.app)?.operation.is_some()
-        || data::backups(view, &service.app)?.asked.is_some()
-    {
+    if addon.is_removing() || !data::admits(view, &service.app, data::Work::Maintenance)? {
         return refuse(Refusal::Busy);
     }
     Ok(Event::Formed {
@@ -151,7 +148,7 @@ fn dissolve(view: &dyn View, addon: &addons::Addon, group: &Group) -> Result<Eve
     let is_superseded = query::is_superseded(view, group)?;
     let is_redundant = query::is_redundant(view, group)?;
     if !addon.is_removing() {
-        if data::directories(view, service)?.operation.is_some() {
+        if !data::admits(view, service, data::Work::DatabaseChange)? {
             return refuse(Refusal::Busy);
         }
         if !is_superseded && !is_redundant && !group.is_orphaned() {

@@ -34,6 +34,9 @@ pub struct PortError {
 pub struct App {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
+    /// Never reused: a later app of the same name has another ID, even after a restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
     /// The app's latest specification.
     #[serde(deserialize_with = "known::fields")]
     pub spec: Spec,
@@ -212,6 +215,17 @@ pub enum Event {
         /// The failure reason, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<String>,
+    },
+    /// An operation on a node, a team or the whole site began or ended.
+    SiteOperation {
+        /// `node/ID`, `team/NAME` or `site`.
+        subject: String,
+        /// The operation's ID.
+        operation: u64,
+        /// As in `GET /v1/operations/{id}`.
+        kind: String,
+        /// `running`, `succeeded`, `failed` or `canceled`.
+        state: String,
     },
     /// An entry of the trash changed.
     Trash {

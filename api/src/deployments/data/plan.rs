@@ -1,0 +1,288 @@
+//! `/v1/apps/{app}/data/plan`, and the checks that precede every replacement of an app's data.
+//!
+//! A request is tried on a copy of the state, which yields the state machine's refusals and the operation's first step. The
+//! checks here add what only the nodes know.
+
+use super::copies::{self, is_in_service};
+use crate::convert::time;
+use crate::operations::step_name;
+use crate::server::answer::{Answer, ReadResult};
+use crate::server::app::App;
+use crate::server::endpoints::endpoints;
+use crate::server::params::query;
+use crate::server::problem::{
+    self, DESTINATION_FULL, DESTINATION_UNAVAILABLE, DESTINATION_UNSUITABLE, Problem, QUERY_INVALID,
+};
+use crate::server::request::{Call, Fresh, Params, Path};
+use crate::wire::Time;
+use crate::wire::operations::Plan;
+use onward_statemachine::deployments::apps::{self, Name};
+use onward_statemachine::deployments::data::{
+    self, BackupCommand, DirectoryCommand, LoadStep, Operation, Purpose,
+};
+use onward_statemachine::deployments::nodes::{self, Requirements};
+use onward_statemachine::deployments::{agents, instances, releases};
+use onward_statemachine::machines::registry::Selector;
+use onward_statemachine::operations::{self, Step};
+use onward_statemachine::{Command, Fault, Millis, NodeId, Outcome, Refusal, View, idempotency};
+use uuid::Uuid;
+
+endpoints! {
+    tag "deployments";
+
+    /// Get what a restore, recovery, undo, move or switch would do, or the reason why it would be refused
+    APP_DATA_PLAN => plan, Named(Write, App), query<WhichPlan>, answer<Plan>;
+}
+
+query! {
+    WhichPlan {
+        /// `restore`, `recovery`, `undo`, `move` or `switch`.
+        kind: Option<String>,
+        /// The backup of a restore.
+        backup: Option<u64>,
+        /// The time of a recovery.
+        to: Option<Time>,
+        /// The destination of a restore, recovery or move.
+        node: Option<u64>,
+        /// The copy of a switch.
+        copy: Option<String>,
+    }
+}
+
+/// The result of trying a request.
+#[derive(Default)]
+struct Trial {
+    plan: Plan,
+    /// The node and the directory that a move copies.
+    source: Option<(NodeId, Uuid)>,
+    obstacle: Option<Problem>,
+}
+
+fn steps(first: &Operation) -> &'static [Step] {
+    use Step::{Loading, Saving, Starting, Switching, Unpacking};
+    match first {
+        Operation::Unpack {
+            purpose: Purpose::Move,
+        } => &[Saving, Unpacking, Switching, Starting],
+        Operation::Unpack { .. } => &[Unpacking, Switching, Starting],
+        Operation::Switch { .. } => &[Switching, Starting],
+        Operation::Load(load) if load.step == LoadStep::Saving => &[Saving, Loading],
+        Operation::Load(_) => &[Loading],
+        Operation::Trial { .. } | Operation::Revert { .. } => &[Step::Reverting],
+    }
+}
+
+/// Why a node that does not have an app's data yet cannot run the app. Its selector does not matter, because the app follows
+/// its data.
+fn unsuitability(view: &dyn View, name: &Name, node: NodeId) -> Result<Option<String>, Fault> {
+    if agents::kubernetes::get(view, node)?.is_some() {
+        return Ok(Some("Onward cannot copy data to Kubernetes".to_owned()));
+    }
+    let Some(app) = apps::get(view, name)?.filter(|app| app.running) else {
+        return Ok(None);
+    };
+    let spec = match instances::serving(view, name)?.and_then(|it| it.release) {
+        Some(number) => releases::get(view, name, number)?.map_or(app.spec, |release| release.spec),
+        None => app.spec,
+    };
+    if spec.needs_current_agent() && agents::get(view, node)?.is_some_and(|it| it.is_outdated()) {
+        return Ok(Some(nodes::Exclusion::Outdated.text().to_owned()));
+    }
+    let profile = nodes::places(view)?.remove(&node).unwrap_or_default();
+    let fit = Requirements::of(&spec).fit(&Selector::default(), &profile, false);
+    Ok(fit.err().map(|why| why.text().to_owned()))
+}
+
+fn rehearse(
+    app: &App,
+    view: &dyn View,
+    name: &Name,
+    command: Command,
+) -> Result<Result<Trial, Refusal>, Fault> {
+    let (then, outcome) = onward_node::tried(view, command)?;
+    if let Outcome::Refused { refusal, .. } = outcome {
+        return Ok(Err(refusal));
+    }
+    let (before, after) = (data::directories(view, name)?, data::directories(&then, name)?);
+    let continuing = operations::in_progress(&then, name)?;
+    let ended = operations::in_progress(view, name)?
+        .into_iter()
+        .filter(|it| !continuing.contains(it));
+    let mut trial = Trial::default();
+    trial.plan.ends = ended.map(|(id, _)| id.0).collect();
+    let Some(first) = after
+        .operation
+        .as_ref()
+        .filter(|_| after.operation != before.operation)
+    else {
+        return Ok(Ok(trial));
+    };
+    let plan = &mut trial.plan;
+    plan.steps = steps(first).iter().map(|it| step_name(*it).to_owned()).collect();
+
+    let backups = data::backups(&then, name)?;
+    let home = data::get(view, name)?.map(|data| data.node);
+    let available_home = match home {
+        Some(node) if is_in_service(app, view, node)? => home,
+        _ => None,
+    };
+    let restoring = backups.restoring.as_ref();
+    let destination = restoring.and_then(|it| it.node).or(available_home);
+    plan.node = destination.map(|node| node.0);
+    plan.backup = after
+        .load()
+        .map_or(restoring.and_then(|it| it.backup), data::Load::backup);
+    let backup = plan.backup.and_then(|number| backups.get(number));
+    let is_usable = available_home.is_some() && before.problem().is_none();
+    let mut as_of = after
+        .replay
+        .as_ref()
+        .map(|it| it.until)
+        .or(backup.map(|it| it.at));
+    let present_data = match first {
+        // A cancellation needs no check.
+        Operation::Trial { .. } | Operation::Revert { .. } => return Ok(Ok(trial)),
+        Operation::Unpack {
+            purpose: Purpose::Move,
+        }
+        | Operation::Switch {
+            purpose: Purpose::Move,
+            ..
+        } => {
+            as_of = None;
+            trial.source = home
+                .zip(before.current.map(|it| it.id))
+                .filter(|_| matches!(first, Operation::Unpack { .. }));
+            "moved"
+        }
+        Operation::Load(_) => "kept_as_backup",
+        _ if is_usable => "kept_as_copy",
+        _ => "unavailable",
+    };
+    match first {
+        Operation::Unpack { .. } => plan.required_bytes = backup.map(|it| it.size),
+        Operation::Switch { to: Some(id), .. } => {
+            let usage = after.copy(*id).and_then(|copy| copy.observed.usage);
+            as_of = usage.map(|it| it.written_at).filter(|at| *at != Millis(0));
+        }
+        _ => {}
+    }
+    plan.as_of = as_of.map(time);
+    plan.present_data = Some(present_data.to_owned());
+
+    if let Some(node) = destination {
+        let because = |reason: &str| {
+            format!("cannot put the data of app `{name}` on node {node}: {reason}; nothing was changed")
+        };
+        if !is_in_service(app, view, node)? {
+            let reason = "the node is unreachable; start it, or choose another node";
+            trial.obstacle = Some(DESTINATION_UNAVAILABLE.because(because(reason)));
+        } else if destination != home
+            && let Some(reason) = unsuitability(view, name, node)?
+        {
+            trial.obstacle = Some(DESTINATION_UNSUITABLE.because(because(&reason)));
+        }
+    }
+    Ok(Ok(trial))
+}
+
+/// Asks the nodes for the size of the data and for their free space. What they do not report cannot refuse the request.
+async fn check(app: &App, name: &Name, trial: Trial) -> Result<Plan, Problem> {
+    let Trial {
+        mut plan,
+        source,
+        obstacle,
+    } = trial;
+    if let Some(problem) = obstacle {
+        return Err(problem);
+    }
+    let (Some(apps), Some(node)) = (&app.dependencies.apps, plan.node) else {
+        return Ok(plan);
+    };
+    if let Some((home, directory)) = source {
+        plan.required_bytes = apps
+            .data_usage(home, name.clone())
+            .await
+            .get(&directory)
+            .map(|it| it.bytes);
+    }
+    let Some(required) = plan.required_bytes else {
+        return Ok(plan);
+    };
+    let disks = apps.disks(NodeId(node)).await.unwrap_or_default().file_systems;
+    plan.free_bytes = disks.iter().find(|it| it.has_app_data).map(|it| it.free_bytes);
+    match plan.free_bytes {
+        Some(free) if free < required => Err(DESTINATION_FULL.because(format!(
+            "the data of app `{name}` needs at least {} MiB on node {node}, which has {} MiB free; delete copies that `onward app \
+             data list {name}` shows, or choose another node; nothing was changed",
+            required.div_ceil(1 << 20),
+            free >> 20
+        ))),
+        _ => Ok(plan),
+    }
+}
+
+/// Proposes a replacement of an app's data, unless its plan shows that it cannot finish.
+pub(crate) async fn begin(app: &App, call: Call, name: &Name, command: Command) -> Answer {
+    app.session.permit(&command)?;
+    let tried = app.read(Fresh::default(), |view| {
+        // A repeated request gets its first response.
+        if let Some(id) = call.command_id
+            && idempotency::outcome(view, id)?.is_some()
+        {
+            return Ok(None);
+        }
+        Ok(rehearse(app, view, name, command.clone())?.ok())
+    });
+    if let Some(trial) = tried.await?.value {
+        check(app, name, trial).await?;
+    }
+    app.propose(call, command).await?.answer_receipt()
+}
+
+pub(crate) fn recovery_target(to: Option<Time>) -> Option<Millis> {
+    to.map(|time| Millis(time.0.timestamp_millis().try_into().unwrap_or(0)))
+}
+
+async fn plan(app: App, Path(name): Path<String>, Params(which): Params<WhichPlan>) -> Answer {
+    let name = Name(name);
+    let WhichPlan {
+        kind,
+        backup,
+        to,
+        node,
+        copy,
+    } = which;
+    let command = match (kind.as_deref(), node.map(NodeId), copy) {
+        (Some("restore"), node, _) => BackupCommand::Restore { backup, node }.on(&name),
+        (Some("recovery"), node, _) => {
+            let (source, target) = (name.clone(), recovery_target(to));
+            DirectoryCommand::Recover { source, target, node }.on(&name)
+        }
+        (Some("undo"), ..) => DirectoryCommand::Undo.on(&name),
+        (Some("move"), Some(node), _) => BackupCommand::Move { node }.on(&name),
+        (Some("switch"), _, Some(copy)) => {
+            let id = copies::find(&app, &name, &copy).await?.id();
+            DirectoryCommand::Use { id }.on(&name)
+        }
+        _ => {
+            return Err(QUERY_INVALID.because(
+                "query parameter `kind` must be `restore`, `recovery`, `undo`, `move` (with `node`) or `switch` (with `copy`)",
+            ));
+        }
+    };
+    let tried = app.read(Fresh::default(), |view| rehearse(&app, view, &name, command));
+    let ReadResult {
+        value,
+        revision,
+        age_ms,
+    } = tried.await?;
+    let trial = value.map_err(|refusal| problem::refused(revision, &refusal))?;
+    let value = check(&app, &name, trial).await?;
+    ReadResult {
+        value,
+        revision,
+        age_ms,
+    }
+    .answer()
+}
