@@ -400,6 +400,7 @@ fn an_s3_store_provides_the_latest_backup_to_a_restore() {
         let sent = server
             .http
             .put(format!("{}/backups/{content}", server.endpoint))
+            .header("Authorization", "AWS4-HMAC-SHA256 Credential=x/20260101/us-east-1/s3/aws4_request, SignedHeaders=host, Signature=0")
             .body(bytes)
             .send();
         assert!(sent.expect("it answers").status().is_success());

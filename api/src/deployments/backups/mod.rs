@@ -3,7 +3,7 @@
 mod download;
 mod import;
 
-use super::data::copies::is_in_service;
+use super::data::copies::Servers;
 use super::data::plan;
 use super::{missing, number};
 use crate::convert::time;
@@ -173,7 +173,7 @@ endpoints! {
 }
 
 async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
-    let name = Name(name);
+    let (name, servers) = (Name(name), Servers::of(&app));
     let found = app.read(read.fresh, |view| {
         let directories = data::directories(view, &name)?;
         let home = data::get(view, &name)?;
@@ -183,7 +183,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         backups.operation = data::replacement(view, &name)?.map(|id| id.0);
         backups.member_ahead = data::member_ahead(view, &name)?.map(|member| member.0);
         if let Some(copy) = directories.undo_copy() {
-            backups.can_undo = backups.member_ahead.is_none() && is_in_service(&app, view, copy.node)?;
+            backups.can_undo = backups.member_ahead.is_none() && servers.is_in_service(view, copy.node)?;
         }
         Ok(apps::get(view, &name)?.map(|_| backups))
     });

@@ -140,20 +140,35 @@ pub(super) async fn find(app: &App, name: &Name, prefix: &str) -> Result<Directo
         .ok_or_else(|| refusal.code().because(refusal.to_string()))
 }
 
-/// False for a node that was lost, or has not joined since the cluster was restored.
-pub(crate) fn is_in_service(app: &App, view: &dyn View, node: NodeId) -> Result<bool, Fault> {
-    let members = app.dependencies.cluster.status().members;
-    Ok(members.iter().any(|member| member.id == node)
-        || agents::get(view, node)?.is_some_and(|agent| agent.is_ready()))
+/// The servers, as of before a read.
+pub(crate) struct Servers(BTreeSet<NodeId>);
+
+impl Servers {
+    pub(crate) fn of(app: &App) -> Servers {
+        Servers(
+            app.dependencies
+                .cluster
+                .status()
+                .members
+                .iter()
+                .map(|it| it.id)
+                .collect(),
+        )
+    }
+
+    /// False for a node that was lost, or has not joined since the cluster was restored.
+    pub(crate) fn is_in_service(&self, view: &dyn View, node: NodeId) -> Result<bool, Fault> {
+        Ok(self.0.contains(&node) || agents::get(view, node)?.is_some_and(|agent| agent.is_ready()))
+    }
 }
 
 /// A switch to a copy that no node can provide would stop the app for nothing.
 fn check_in_service(app: &App, name: &Name, copy: &Directory) -> Result<(), Problem> {
-    let node = copy.node;
+    let (node, servers) = (copy.node, Servers::of(app));
     if app
         .dependencies
         .reader
-        .read(|view| is_in_service(app, view, node))
+        .read(|view| servers.is_in_service(view, node))
     {
         return Ok(());
     }

@@ -3,7 +3,7 @@
 //! A request is tried on a copy of the state, which yields the state machine's refusals and the operation's first step. The
 //! checks here add what only the nodes know.
 
-use super::copies::{self, is_in_service};
+use super::copies::{self, Servers};
 use crate::convert::time;
 use crate::operations::step_name;
 use crate::server::answer::{Answer, ReadResult};
@@ -94,7 +94,7 @@ fn unsuitability(view: &dyn View, name: &Name, node: NodeId) -> Result<Option<St
 }
 
 fn rehearse(
-    app: &App,
+    servers: &Servers,
     view: &dyn View,
     name: &Name,
     command: Command,
@@ -123,7 +123,7 @@ fn rehearse(
     let backups = data::backups(&then, name)?;
     let home = data::get(view, name)?.map(|data| data.node);
     let available_home = match home {
-        Some(node) if is_in_service(app, view, node)? => home,
+        Some(node) if servers.is_in_service(view, node)? => home,
         _ => None,
     };
     let restoring = backups.restoring.as_ref();
@@ -174,7 +174,7 @@ fn rehearse(
         let because = |reason: &str| {
             format!("cannot put the data of app `{name}` on node {node}: {reason}; nothing was changed")
         };
-        if !is_in_service(app, view, node)? {
+        if !servers.is_in_service(view, node)? {
             let reason = "the node is unreachable; start it, or choose another node";
             trial.obstacle = Some(DESTINATION_UNAVAILABLE.because(because(reason)));
         } else if destination != home
@@ -225,6 +225,7 @@ async fn check(app: &App, name: &Name, trial: Trial) -> Result<Plan, Problem> {
 /// Proposes a replacement of an app's data, unless its plan shows that it cannot finish.
 pub(crate) async fn begin(app: &App, call: Call, name: &Name, command: Command) -> Answer {
     app.session.permit(&command)?;
+    let servers = Servers::of(app);
     let tried = app.read(Fresh::default(), |view| {
         // A repeated request gets its first response.
         if let Some(id) = call.command_id
@@ -232,7 +233,7 @@ pub(crate) async fn begin(app: &App, call: Call, name: &Name, command: Command) 
         {
             return Ok(None);
         }
-        Ok(rehearse(app, view, name, command.clone())?.ok())
+        Ok(rehearse(&servers, view, name, command.clone())?.ok())
     });
     if let Some(trial) = tried.await?.value {
         check(app, name, trial).await?;
@@ -271,7 +272,8 @@ async fn plan(app: App, Path(name): Path<String>, Params(which): Params<WhichPla
             ));
         }
     };
-    let tried = app.read(Fresh::default(), |view| rehearse(&app, view, &name, command));
+    let servers = Servers::of(&app);
+    let tried = app.read(Fresh::default(), |view| rehearse(&servers, view, &name, command));
     let ReadResult {
         value,
         revision,

@@ -3,7 +3,7 @@
 use super::plan::Planner;
 use crate::state::App;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{Code, Command, Step};
+use onward_statemachine::deployments::instances::{Code, Command, Kind, Step};
 
 /// Whether nothing of a running app may be placed now.
 pub(super) fn holds_back(planner: &mut Planner<'_>, name: &Name, app: &App) -> bool {
@@ -17,7 +17,15 @@ pub(super) fn holds_back(planner: &mut Planner<'_>, name: &Name, app: &App) -> b
         return true;
     }
     // Its data was given up. A deploy creates a new directory, and runs the one-off services on it.
-    if app.services.as_ref().is_some_and(|it| it.are_deployed)
+    // A rollback would wait forever for services that have no node.
+    let is_rolling_back = app
+        .rollout
+        .as_ref()
+        .is_some_and(|(_, it)| !matches!(it.kind, Kind::Deploy { .. }));
+    if app
+        .services
+        .as_ref()
+        .is_some_and(|it| it.are_deployed || is_rolling_back)
         && app.home().is_none()
         && app.backups.restoring.is_none()
     {

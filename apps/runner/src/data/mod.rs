@@ -19,7 +19,7 @@ use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, Data, Problem};
 use onward_statemachine::mutant::{self, Mutant};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 use sync::{LastSeen, Synced, is_superseded};
@@ -33,6 +33,8 @@ pub struct AppData {
     last_seen: Mutex<BTreeMap<Name, LastSeen>>,
     /// When to compare all directories with their records again.
     recheck_at: Mutex<Option<tokio::time::Instant>>,
+    /// The apps whose directories were reported since the last pass, which may never see them on the disk.
+    reported: Mutex<BTreeSet<Name>>,
 }
 
 impl AppData {
@@ -54,6 +56,7 @@ impl AppData {
             platform,
             last_seen: Mutex::default(),
             recheck_at: Mutex::default(),
+            reported: Mutex::default(),
         }
     }
 

@@ -64,11 +64,14 @@ impl AppData {
             return Ok(true);
         }
         let (record, name) = (self.record(app).await?, app.clone());
-        // The state orders what becomes of the directories of a preview that it has given up.
-        if record.current.is_none() && self.link.assignment().feature_level >= trash::FEATURE_LEVEL {
+        let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
+        // The state orders what becomes of the directories of a preview that it has given up, and the trash may keep any copy.
+        let has_copies = directories.len() > usize::from(in_place(&directories).is_some());
+        if (record.current.is_none() || has_copies)
+            && self.link.assignment().feature_level >= trash::FEATURE_LEVEL
+        {
             return Ok(false);
         }
-        let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
         let is_known = |it: &LocalDirectory| {
             it.is_empty
                 || is_superseded(&record, it)

@@ -77,6 +77,10 @@ impl AppData {
         self.recheck_at.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    fn reported(&self) -> MutexGuard<'_, BTreeSet<Name>> {
+        self.reported.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn pass(
         &self,
         known: &mut Option<BTreeMap<Name, (Option<LocalView>, NodeRecord)>>,
@@ -95,6 +99,7 @@ impl AppData {
         found.retain(|_, directories| directories.as_ref().is_none_or(|all| all.iter().any(is_used)));
         let assignment = self.link.assignment();
         let mut apps = BTreeSet::from_iter(found.keys().chain(known.keys()).cloned());
+        apps.append(&mut self.reported());
         let is_here = |location: &DataLocation| matches!(location, DataLocation::Here(_));
         let own = assignment
             .own_data
@@ -206,6 +211,7 @@ impl AppData {
                 directories: measured.await?,
             };
             let receipt = self.link.report(report).await;
+            self.reported().insert(app.clone());
             if receipt.is_err() {
                 *self.recheck_at() = Some(Instant::now() + REPORT_DELAY_MAX);
             }

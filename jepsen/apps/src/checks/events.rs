@@ -134,8 +134,8 @@ impl State {
                     .for_each(|it| it.is_committed = true);
                 let alarms = self.read(|view| onward_api::app_alarms(view, app));
                 let is_named = alarms.iter().any(|it| matches!(it, AppAlarm::DataLost { .. }));
-                if std::mem::take(&mut self.ledger(app).is_failing_over) && !is_named && !self.is_deleted(app)
-                {
+                let is_given_up = self.is_deleted(app) || self.read(|view| data::get(view, app)).is_none();
+                if std::mem::take(&mut self.ledger(app).is_failing_over) && !is_named && !is_given_up {
                     self.violate(
                         Check::Durability,
                         Some(app),
@@ -265,11 +265,19 @@ impl State {
 
     /// Notes the data that the operation in progress is to bring back.
     fn expect_restore(&mut self, app: &Name) {
+        // An earlier request for the data of an old version takes effect once the database runs again.
+        if let Some(id) = self.read(|view| addons::served_by(view, app))
+            && self.read(|view| addons::configuration(view, &id)).upgrade == Some(Upgrade::UseOldData)
+        {
+            return self.expect_anything(app);
+        }
         let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
         let backup = backups.restoring.as_ref().and_then(|it| backups.get(it.backup?));
         let unpacked = backup.and_then(|it| self.unpacked(it.digest, &TaskFiles::None).ok());
         let is_unreplayed = unpacked.as_ref().is_some_and(|files| files.recovery.is_some());
-        let mut includes = unpacked.map(|files| files.content().clone()).unwrap_or_default();
+        // That WAL may replace everything in its base.
+        let complete = unpacked.filter(|_| !is_unreplayed);
+        let mut includes = complete.map(|files| files.content().clone()).unwrap_or_default();
         match (&row.operation, &row.replay) {
             (
                 Some(Operation::Switch {

@@ -418,9 +418,13 @@ impl Draft<'_> {
             return Ok(());
         }
         let serving = self.serving()?;
+        // A late report may have claimed a directory that was given up before. No replica can start on that one.
+        let mut own = self.row.copies.iter().filter(|it| it.node == node).peekable();
+        let is_set_aside = own.peek().is_some() && own.all(|it| it.observed.kind != Kind::InPlace);
         // A replica that is starting would go on to serve from the directory that was given up.
         let is_starting = !serving.live.is_empty()
             && self.row.problem().is_none()
+            && !is_set_aside
             && self.has_level(SAFEGUARDS_FEATURE_LEVEL)?
             && apps::get(self.view, &self.app)?.is_some_and(|it| it.running);
         let serves = is_starting || serving.active.iter().any(|active| active.node == node);

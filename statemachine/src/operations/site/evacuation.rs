@@ -26,7 +26,8 @@ fn request(command: &Command) -> Option<(Kind, Subject, BTreeSet<NodeId>)> {
     }
 }
 
-fn sources(operation: &Operation) -> Option<&BTreeSet<NodeId>> {
+/// The nodes that an evacuation empties.
+pub fn sources(operation: &Operation) -> Option<&BTreeSet<NodeId>> {
     operation.facts.iter().find_map(|fact| match fact {
         Fact::Sources(nodes) => Some(nodes),
         _ => None,

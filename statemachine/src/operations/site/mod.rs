@@ -3,7 +3,7 @@
 mod evacuation;
 mod purge;
 
-pub use evacuation::{is_over, remaining};
+pub use evacuation::{is_over, remaining, sources};
 
 use super::table::{BY_SUBJECT, LAST, OPERATIONS};
 use super::{FEATURE_LEVEL, Fact, Id, Kind, Operation, Outcome, Subject, in_progress_on_site, next_id};

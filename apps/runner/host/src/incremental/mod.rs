@@ -1,7 +1,7 @@
 //! Writes an incremental backup, in the format of [`onward_formats::chunked`].
 //!
 //! A file whose metadata is unchanged since the previous backup is not read. Other files are split by content (FastCDC), and only
-//! their new chunks are stored. No more than one pack is on the local disk at a time.
+//! their new chunks are stored. No more than two packs are on the local disk at a time.
 
 use crate::snapshot::Sink;
 use fastcdc::v2020::FastCDC;
@@ -92,6 +92,15 @@ impl ChunkIndex {
     }
 }
 
+/// Adds packs to the cluster's files.
+pub trait PackStore {
+    /// Takes a complete pack away from its path. It may still be storing the pack when this returns.
+    fn add(&mut self, pack: &Path) -> io::Result<()>;
+
+    /// Waits until all packs are stored, and returns their digests in order.
+    fn finish(&mut self) -> io::Result<Vec<Digest>>;
+}
+
 pub struct Writer<'a> {
     known: ChunkIndex,
     index_path: &'a Path,
@@ -99,8 +108,9 @@ pub struct Writer<'a> {
     pack_path: &'a Path,
     pack: BufWriter<File>,
     pack_bytes: u32,
-    /// Adds the file at `pack_path` to the cluster's files.
-    store: &'a mut dyn FnMut() -> io::Result<Digest>,
+    /// The position that the pack at `pack_path` will have in `known`.
+    pack_number: u32,
+    store: &'a mut dyn PackStore,
     /// The number in the new index of each pack in `known` that it uses.
     numbers: HashMap<u32, u32>,
     archive_bytes: u64,
@@ -128,12 +138,13 @@ impl<'a> Writer<'a> {
         directory: &Path,
         index_path: &'a Path,
         pack_path: &'a Path,
-        store: &'a mut dyn FnMut() -> io::Result<Digest>,
+        store: &'a mut dyn PackStore,
     ) -> io::Result<Self> {
         let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
         // A tmpfs never writes pages back.
         let has_times = statfs(directory)?.filesystem_type() != TMPFS_MAGIC;
         Ok(Writer {
+            pack_number: known.packs.len() as u32,
             known,
             index_path,
             index: BufWriter::new(File::create(index_path)?),
@@ -155,6 +166,7 @@ impl<'a> Writer<'a> {
     /// Completes the index, and returns its packs and the size of the archive.
     pub fn finish(mut self) -> io::Result<(Vec<Digest>, u64)> {
         self.store_pack()?;
+        self.known.packs.extend(self.store.finish()?);
         self.index.flush()?;
         let mut packs = Vec::from_iter(self.numbers);
         packs.sort_by_key(|(_, number)| *number);
@@ -170,7 +182,8 @@ impl<'a> Writer<'a> {
     fn store_pack(&mut self) -> io::Result<()> {
         if self.pack_bytes > 0 {
             self.pack.flush()?;
-            self.known.packs.push((self.store)()?);
+            self.store.add(self.pack_path)?;
+            self.pack_number += 1;
             self.pack = BufWriter::new(File::create(self.pack_path)?);
             self.pack_bytes = 0;
         }
@@ -217,7 +230,7 @@ impl<'a> Writer<'a> {
             id,
             length: bytes.len() as u32,
             crc: crc32fast::hash(bytes),
-            pack: self.known.packs.len() as u32,
+            pack: self.pack_number,
             offset: self.pack_bytes,
             stored_length: stored.len() as u32,
             stored_crc: crc32fast::hash(&stored),

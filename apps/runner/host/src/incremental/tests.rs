@@ -10,6 +10,27 @@ struct Store {
     packs: Vec<(Digest, u64)>,
 }
 
+/// Renames each pack to its digest.
+#[derive(Default)]
+struct NewPacks {
+    digests: Vec<Digest>,
+    bytes: usize,
+}
+
+impl PackStore for NewPacks {
+    fn add(&mut self, pack: &Path) -> io::Result<()> {
+        let bytes = fs::read(pack)?;
+        let digest = Digest::of(&bytes);
+        self.bytes += bytes.len();
+        self.digests.push(digest);
+        fs::rename(pack, pack.with_file_name(digest.to_string()))
+    }
+
+    fn finish(&mut self) -> io::Result<Vec<Digest>> {
+        Ok(self.digests.clone())
+    }
+}
+
 fn noise(seed: &str, mib: usize) -> Vec<u8> {
     let mut bytes = Vec::new();
     for block in 0..mib << 15 {
@@ -43,13 +64,7 @@ impl Store {
     /// Takes a backup, checks it with GNU tar, and returns the number of new bytes.
     fn back_up(&mut self) -> usize {
         let [data, index, pack] = ["data", "index", "pack"].map(|name| self.path(name));
-        let mut added = 0;
-        let mut store = || {
-            let bytes = fs::read(&pack)?;
-            added += bytes.len();
-            let digest = Digest::of(&bytes);
-            fs::write(self.path(digest), bytes).map(|()| digest)
-        };
+        let mut store = NewPacks::default();
         let known = ChunkIndex::read(&index, &self.packs).unwrap_or_default();
         let mut writer = Writer::new(known, &data, &index, &pack, &mut store).unwrap();
         writer.settled_before = i64::MAX;
@@ -59,6 +74,7 @@ impl Store {
         };
         snapshot::copy(&data, None, &mut writer, &pause).unwrap();
         let (packs, size) = writer.finish().unwrap();
+        let added = store.bytes;
         self.packs = packs
             .into_iter()
             .map(|it| (it, fs::metadata(self.path(it)).unwrap().len()))

@@ -1,24 +1,83 @@
 //! Copies a data directory into the files of a backup, within the app's quota.
 
 use super::{DUMP, LocalCopier, blocking};
-use crate::Report;
 use crate::backups::{Writers, report, task_files};
 use crate::scratch::TempFile;
+use crate::{BackupQuota, Link, Report};
 
-use onward_runner_host::incremental::{ChunkIndex, Writer};
+use onward_node::Files;
+use onward_runner_host::incremental::{ChunkIndex, PackStore, Writer};
 use onward_runner_host::snapshot::{self, Pause};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::TaskFiles;
 use onward_statemachine::files::Digest;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
+use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 
 pub(super) struct Packed {
     /// The archive, or the index of an incremental backup.
     pub(super) file: TempFile,
     /// The packs, which are already stored, and the size of the archive.
     pub(super) incremental: Option<(Vec<Digest>, u64)>,
+}
+
+/// Stores one pack while the next is written.
+struct Uploads {
+    app: Name,
+    link: Arc<dyn Link>,
+    files: Arc<dyn Files>,
+    runtime: Handle,
+    /// The thread outlives a canceled task, and must then store no further packs.
+    task: Weak<()>,
+    quota: BackupQuota,
+    file: TempFile,
+    in_flight: Option<JoinHandle<io::Result<Digest>>>,
+    stored: Vec<Digest>,
+    bytes: u64,
+}
+
+impl Uploads {
+    fn wait(&mut self) -> io::Result<()> {
+        if let Some(upload) = self.in_flight.take() {
+            self.stored.push(self.runtime.block_on(upload)??);
+        }
+        Ok(())
+    }
+}
+
+impl PackStore for Uploads {
+    fn add(&mut self, pack: &Path) -> io::Result<()> {
+        self.wait()?;
+        self.task.upgrade().ok_or_else(|| io::Error::other("canceled"))?;
+        self.bytes += std::fs::metadata(pack)?.len();
+        self.quota.check(self.bytes).map_err(io::Error::other)?;
+        std::fs::rename(pack, &self.file.0)?;
+        let (app, path) = (self.app.clone(), self.file.0.clone());
+        let (link, files) = (Arc::clone(&self.link), Arc::clone(&self.files));
+        self.in_flight = Some(self.runtime.spawn(async move {
+            let (digest, size) = files.add(&path).await.map_err(io::Error::other)?;
+            let stored = Report::PackStored { app, digest, size };
+            report(&*link, stored).await.map_err(io::Error::other)?;
+            Ok(digest)
+        }));
+        Ok(())
+    }
+
+    fn finish(&mut self) -> io::Result<Vec<Digest>> {
+        self.wait()?;
+        Ok(std::mem::take(&mut self.stored))
+    }
+}
+
+impl Drop for Uploads {
+    fn drop(&mut self) {
+        if let Some(upload) = &self.in_flight {
+            upload.abort();
+        }
+    }
 }
 
 impl LocalCopier {
@@ -30,7 +89,7 @@ impl LocalCopier {
         paused: Writers,
     ) -> Result<Packed, String> {
         let directory = self.store.of(app);
-        let runtime = tokio::runtime::Handle::current();
+        let runtime = Handle::current();
         // A capture only pays if requests wait meanwhile.
         let scratch = directory
             .parent()
@@ -71,32 +130,25 @@ impl LocalCopier {
         }
         let known = self.previous_chunks(app).await?;
         let pack = self.scratch.file();
-        let (app, link, files) = (app.clone(), Arc::clone(&self.link), Arc::clone(&self.files));
-        // The thread outlives a canceled task, and must then store no further packs.
         let task = Arc::new(());
-        let is_wanted = Arc::downgrade(&task);
+        let mut store = Uploads {
+            app: app.clone(),
+            link: Arc::clone(&self.link),
+            files: Arc::clone(&self.files),
+            runtime,
+            task: Arc::downgrade(&task),
+            quota,
+            file: self.scratch.file(),
+            in_flight: None,
+            stored: Vec::new(),
+            bytes: 0,
+        };
         blocking(move || {
-            let mut added = 0;
-            let mut store = || {
-                is_wanted.upgrade().ok_or_else(|| io::Error::other("canceled"))?;
-                added += std::fs::metadata(&pack.0)?.len();
-                quota.check(added).map_err(io::Error::other)?;
-                let (digest, size) = runtime.block_on(files.add(&pack.0)).map_err(io::Error::other)?;
-                let stored = Report::PackStored {
-                    app: app.clone(),
-                    digest,
-                    size,
-                };
-                runtime
-                    .block_on(report(&*link, stored))
-                    .map_err(io::Error::other)?;
-                Ok(digest)
-            };
             let mut writer = Writer::new(known, &directory, &file.0, &pack.0, &mut store)?;
             let scratch = scratch.as_deref();
             snapshot::copy(&directory, None, &mut writer, &Pause { freeze, scratch })?;
             let (packs, size) = writer.finish()?;
-            quota.check_alone(size).map_err(io::Error::other)?;
+            store.quota.check_alone(size).map_err(io::Error::other)?;
             Ok(Packed {
                 file,
                 incremental: Some((packs, size)),
