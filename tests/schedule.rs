@@ -464,7 +464,7 @@ fn a_bucket_that_is_missing_is_named() {
     let cluster = start(1, &section);
     let said = refusal(&cluster);
     assert!(
-        said.contains("bucket `elsewhere` does not exist (create it first)"),
+        said.contains("bucket `elsewhere` does not exist (check its name, or create it)"),
         "{said}"
     );
     let made = server.http.put(format!("{}/elsewhere", server.endpoint)).send();

@@ -89,6 +89,10 @@ impl Source {
             credentials_secret: None,
         };
         config.check("s3")?;
+        ensure!(
+            config.credentials_file.is_some() || std::env::var_os("AWS_ACCESS_KEY_ID").is_some(),
+            "a backup in S3 requires credentials; pass `--s3-credentials-file FILE`, or set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"
+        );
         let bucket = Bucket::new("s3", &config, None)?;
         // Unlike a download, this fails within seconds if the server is unreachable.
         let names = Handle::current().block_on(bucket.names_with_prefix("onward-", false))?;

@@ -25,7 +25,7 @@ pub struct Import {
     name: String,
     /// The directory of the export
     directory: PathBuf,
-    /// Skip the confirmation prompt for continuing an earlier import
+    /// Skip the confirmation prompt if the team exists
     #[arg(short, long)]
     yes: bool,
     #[command(flatten)]
@@ -184,14 +184,17 @@ async fn prepare(
             "team `{team}` is suspended; run `onward team resume {team}` first"
         )));
     }
-    if export
-        .apps
-        .keys()
-        .any(|app| present.contains(&format!("app/{app}")))
-    {
+    if let Some(existing) = &existing {
+        // An import assigns all of its names at once.
+        let names = BTreeSet::from_iter(present.iter().chain(&existing.value.reserved).cloned());
+        if !present.is_empty() && !export.objects().is_subset(&names) {
+            return Err(Failure::Refused(format!(
+                "team `{team}` exists and owns other objects, so it may belong to another group; import under another name"
+            )));
+        }
         let what = format!(
-            "continue the import into team `{team}`, which resets the manifests of its apps, and loads the data of apps that \
-             were never deployed"
+            "import into the existing team `{team}`, whose members get access to the export's secrets and data; this resets the \
+             manifests of its apps, and loads the data of those that were never deployed"
         );
         session.output.confirm(&what, yes)?;
     }
@@ -222,7 +225,9 @@ async fn obstacle(session: &Session<'_>, team: &str, app: &str) -> Result<Option
         .map(|it| it.value)
         .filter(|_| objects.contains(&format!("app/{app}")))
     else {
-        return Ok(Some("the team has no such app; a preview starts with empty data"));
+        return Ok(Some(
+            "no manifest declares this app; if it is a preview, it starts with empty data",
+        ));
     };
     let mut is_deployed = found.serving.release.is_some();
     for service in &found.children {

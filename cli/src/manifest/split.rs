@@ -52,7 +52,7 @@ pub(super) async fn apply(session: &mut Session<'_>, objects: Vec<Object>) -> Re
         };
         let mut done = session.client.apply(&manifest).await.map_err(|error| {
             located(error, &part).and(&format!(
-                "\napplied {applied} of {total} objects; run the command again to apply the rest"
+                "\napplied {applied} of {total} objects; fix the cause, and run the command again"
             ))
         })?;
         applied += part.len();

@@ -303,7 +303,10 @@ impl BucketLabel {
         let text = causes(error);
         let has = |words: &[&str]| words.iter().any(|word| text.contains(word));
         let remedy = if has(&[MISSING]) {
-            format!("bucket `{}` does not exist (create it first): ", self.bucket)
+            format!(
+                "bucket `{}` does not exist (check its name, or create it): ",
+                self.bucket
+            )
         } else if has(&EXPIRED) {
             "the session token has expired (write new credentials to `credentials_file`; no restart is \
              needed): "

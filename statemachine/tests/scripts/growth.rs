@@ -9,6 +9,12 @@ use std::collections::BTreeSet;
 const SCANS: &[&str] = &[
     "Ipam.SetPlan",
     "Kv.Txn",
+    // An evacuation looks for its node among the data of all apps, when it begins and when it ends.
+    "Nodes.Resume",
+    "Operations.Cancel",
+    "Operations.Evacuate",
+    "Operations.Finish",
+    "Operations.LeaveSite",
     "Recovery.Begin",
     "Recovery.EndDrill",
     "Teams.Purge",

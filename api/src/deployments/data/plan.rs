@@ -55,7 +55,23 @@ struct Trial {
     plan: Plan,
     /// The node and the directory that a move copies.
     source: Option<(NodeId, Uuid)>,
+    /// Whether the request names its destination. Otherwise the scheduler chooses another one if it has to.
+    is_destination_fixed: bool,
+    /// Whether the destination reports its disks, as agents of 0.2.0 do not.
+    reports_disks: bool,
     obstacle: Option<Problem>,
+}
+
+fn cannot_go(app: &Name, node: u64, reason: &str) -> String {
+    format!("cannot put the data of app `{app}` on node {node}: {reason}; nothing was changed")
+}
+
+fn unreachable(app: &Name, node: u64) -> Problem {
+    DESTINATION_UNAVAILABLE.because(cannot_go(
+        app,
+        node,
+        "the node is unreachable; start it, or choose another node",
+    ))
 }
 
 fn steps(first: &Operation) -> &'static [Step] {
@@ -170,54 +186,58 @@ fn rehearse(
     plan.as_of = as_of.map(time);
     plan.present_data = Some(present_data.to_owned());
 
-    if let Some(node) = destination {
-        let because = |reason: &str| {
-            format!("cannot put the data of app `{name}` on node {node}: {reason}; nothing was changed")
-        };
+    if let Some(node) = destination.filter(|_| restoring.is_some()) {
+        trial.is_destination_fixed = restoring.is_some_and(|it| it.node.is_some());
+        trial.reports_disks = agents::get(view, node)?.is_none_or(|it| !it.is_outdated());
         if !servers.is_in_service(view, node)? {
-            let reason = "the node is unreachable; start it, or choose another node";
-            trial.obstacle = Some(DESTINATION_UNAVAILABLE.because(because(reason)));
+            trial.obstacle = Some(unreachable(name, node.0));
         } else if destination != home
             && let Some(reason) = unsuitability(view, name, node)?
         {
-            trial.obstacle = Some(DESTINATION_UNSUITABLE.because(because(&reason)));
+            trial.obstacle = Some(DESTINATION_UNSUITABLE.because(cannot_go(name, node.0, &reason)));
         }
     }
     Ok(Ok(trial))
 }
 
-/// Asks the nodes for the size of the data and for their free space. What they do not report cannot refuse the request.
+/// Asks the destination for its free space, which also shows that it responds, and the source for the size of the data.
 async fn check(app: &App, name: &Name, trial: Trial) -> Result<Plan, Problem> {
-    let Trial {
-        mut plan,
-        source,
-        obstacle,
-    } = trial;
-    if let Some(problem) = obstacle {
+    let mut plan = trial.plan;
+    if let Some(problem) = trial.obstacle {
         return Err(problem);
     }
-    let (Some(apps), Some(node)) = (&app.dependencies.apps, plan.node) else {
+    let (Some(apps), Some(node), true) = (&app.dependencies.apps, plan.node, trial.reports_disks) else {
         return Ok(plan);
     };
-    if let Some((home, directory)) = source {
+    let Some(disks) = apps.disks(NodeId(node)).await else {
+        if trial.is_destination_fixed {
+            return Err(unreachable(name, node));
+        }
+        (plan.node, plan.present_data) = (None, Some("unavailable".to_owned()));
+        return Ok(plan);
+    };
+    plan.free_bytes = disks
+        .file_systems
+        .iter()
+        .find(|it| it.has_app_data)
+        .map(|it| it.free_bytes);
+    if let Some((home, directory)) = trial.source {
         plan.required_bytes = apps
             .data_usage(home, name.clone())
             .await
             .get(&directory)
             .map(|it| it.bytes);
     }
-    let Some(required) = plan.required_bytes else {
-        return Ok(plan);
-    };
-    let disks = apps.disks(NodeId(node)).await.unwrap_or_default().file_systems;
-    plan.free_bytes = disks.iter().find(|it| it.has_app_data).map(|it| it.free_bytes);
-    match plan.free_bytes {
-        Some(free) if free < required => Err(DESTINATION_FULL.because(format!(
-            "the data of app `{name}` needs at least {} MiB on node {node}, which has {} MiB free; delete copies that `onward app \
-             data list {name}` shows, or choose another node; nothing was changed",
-            required.div_ceil(1 << 20),
-            free >> 20
-        ))),
+    match plan.required_bytes.zip(plan.free_bytes) {
+        Some((required, free)) if free < required => {
+            let reason = format!(
+                "the data needs at least {} MiB, and the node has {} MiB free; delete copies that `onward app data list {name}` \
+                 shows, or choose another node",
+                required.div_ceil(1 << 20),
+                free >> 20
+            );
+            Err(DESTINATION_FULL.because(cannot_go(name, node, &reason)))
+        }
         _ => Ok(plan),
     }
 }

@@ -18,10 +18,13 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{Layout, TaskFiles};
 use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::mutant::{self, Mutant};
+use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// How often a directory is copied if replicas start meanwhile.
 const PACK_ATTEMPTS: usize = 3;
+const WATCH_INTERVAL: Duration = Duration::from_millis(100);
 /// Sends a report that must not be refused.
 async fn report(link: &dyn Link, report: Report) -> Result<(), String> {
     match link.report(report).await.map_err(|error| error.to_string())? {
@@ -165,15 +168,31 @@ impl Backups {
                 commands: assignment.users_of(app).map(|(name, _)| name.clone()).collect(),
             })
         };
+        let assigned = || {
+            let assignment = self.link.assignment();
+            BTreeSet::from_iter(
+                assignment
+                    .users_of(app)
+                    .flat_map(|(_, it)| it.instances.keys().cloned()),
+            )
+        };
         let mut paused = writers().await?;
         for _ in 0..PACK_ATTEMPTS {
-            let packed = self.copier.pack(app, is_dump, paused.clone()).await;
+            // A replica may also start and end during the copy.
+            let mut seen = assigned();
+            let mut packing = self.copier.pack(app, is_dump, paused.clone());
+            let packed = loop {
+                match tokio::time::timeout(WATCH_INTERVAL, &mut packing).await {
+                    Ok(packed) => break packed,
+                    Err(_) => seen.append(&mut assigned()),
+                }
+            };
             let running = writers().await?;
-            if running
+            let has_none_started = running
                 .replicas
                 .iter()
-                .all(|replica| paused.replicas.contains(replica))
-            {
+                .all(|replica| paused.replicas.contains(replica));
+            if has_none_started && seen.is_subset(&assigned()) {
                 return packed;
             }
             paused = running;

@@ -167,7 +167,13 @@ impl State {
                 ..
             } => {
                 self.ledger(app).is_failing_over = false;
-                if !self.ledger(app).replacements.is_empty() {
+                if self.ledger(app).replacements.is_empty() {
+                    return;
+                }
+                // The other members still have the data from before the restore, and may continue with it.
+                if self.read(|view| replication::group_of(view, app)).is_some() {
+                    self.expect_anything(app);
+                } else {
                     self.expect_current_directory(app);
                 }
             }

@@ -238,8 +238,8 @@ impl Apps for Server {
     fn keep_awake(&self, _: Name, _: String) -> BoxFuture<'_, Result<Box<dyn Send + Sync>, CallError>> {
         unsimulated()
     }
-    fn disks(&self, _: NodeId) -> BoxFuture<'_, Option<DiskReport>> {
-        Box::pin(async { None })
+    fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>> {
+        Box::pin(async move { self.reach(node).await.ok().map(|_| DiskReport::default()) })
     }
     fn data_bytes(&self) -> BoxFuture<'_, Option<u64>> {
         unsimulated()

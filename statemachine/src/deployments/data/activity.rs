@@ -1,6 +1,6 @@
 //! What is in progress on an app's data, and which other work that excludes.
 
-use super::{Backups, Directories, SAFEGUARDS_FEATURE_LEVEL, backups, directories};
+use super::{Backups, Directories, Operation, SAFEGUARDS_FEATURE_LEVEL, backups, directories};
 use crate::core::{Fault, View};
 use crate::deployments::apps::Name;
 use crate::log::system;
@@ -58,4 +58,11 @@ pub(crate) fn admits(view: &dyn View, app: &Name, work: Work) -> Result<bool, Fa
         backups.restoring = None;
     }
     Ok(Activity::of(&row, &backups).admits(work))
+}
+
+/// Whether an app is about to return to its previous data. No replica may begin to serve then, because its directory is
+/// going to be deleted.
+pub(crate) fn is_reverting(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    Ok(system::gate(view)?.feature_level >= SAFEGUARDS_FEATURE_LEVEL
+        && matches!(directories(view, app)?.operation, Some(Operation::Revert { .. })))
 }

@@ -409,9 +409,12 @@ pub fn exists_only_in_backups(view: &dyn View, app: &Name) -> Result<bool, Fault
     let Some(data) = super::get(view, app)? else {
         return Ok(false);
     };
+    let row = directories(view, app)?;
+    let returns_to_nothing =
+        super::is_reverting(view, app)? && row.previous().is_some_and(|it| !it.was_usable);
     Ok(system::gate(view)?.feature_level >= DIRECTORIES_FEATURE_LEVEL
         && !super::backups(view, app)?.kept.is_empty()
-        && directories(view, app)?.is_lost(Some(&data)))
+        && (row.is_lost(Some(&data)) || returns_to_nothing))
 }
 
 pub fn all_directories(view: &dyn View) -> Result<Vec<(Name, Directories)>, Fault> {

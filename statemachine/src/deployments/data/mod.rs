@@ -36,8 +36,8 @@ mod types;
 mod verification;
 mod wal;
 
-pub(crate) use activity::admits;
 pub use activity::{Activity, Work};
+pub(crate) use activity::{admits, is_reverting};
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };

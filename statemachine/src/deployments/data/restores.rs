@@ -24,6 +24,8 @@ impl Draft<'_> {
             BackupCommand::Move { node } => self.begin_move(command, node),
             BackupCommand::Ask if self.row.load().is_some() => self.refuse(|app| Refusal::Busy { app }),
             BackupCommand::Ask => {
+                self.check_is_declared()?;
+                self.check_is_not_loading()?;
                 let is_queued = !self.decide_as_before(command)?;
                 if is_queued != self.row.is_backup_queued {
                     self.record(DirectoryEvent::BackupQueued(is_queued));
@@ -114,6 +116,7 @@ impl Draft<'_> {
             return self.decide_as_before(command).map(drop);
         }
         self.check_is_free_of_members(node)?;
+        self.check_is_not_loading()?;
         self.make_way_for_move()?;
         if is_external(self.view, &self.app)? {
             self.restart_without_directory();

@@ -41,7 +41,7 @@ impl Draft<'_> {
 
     /// Checks that a new operation can begin.
     pub(super) fn make_way_for_move(&mut self) -> Verdict {
-        self.declared()?;
+        self.check_is_declared()?;
         if self.is_busy() {
             return self.refuse(|app| Refusal::Restoring { app });
         }
@@ -57,6 +57,31 @@ impl Draft<'_> {
         }) = self.row.operation.clone()
         {
             self.commit(purpose, previous.identity);
+        }
+        Ok(())
+    }
+
+    /// Nothing would carry out a request for an app that is being deleted.
+    pub(super) fn check_is_declared(&self) -> Verdict {
+        if self.declared()?.deleting && self.has_level(SAFEGUARDS_FEATURE_LEVEL)? {
+            return self.refuse(|app| Refusal::AppNotFound { app });
+        }
+        Ok(())
+    }
+
+    /// A replica may consume the dump that it loads, so that a copy of the directory would have only a part of the data.
+    pub(super) fn check_is_not_loading(&self) -> Verdict {
+        let Some(Operation::Trial { since, .. }) = self.row.operation else {
+            return Ok(());
+        };
+        let serving = self.serving()?;
+        let mut has_started = !serving.live.is_empty() || serving.rollout.is_some();
+        for (release, ordinal) in serving.ended {
+            has_started |= instances::instance(self.view, &self.app, release, ordinal)?
+                .is_some_and(|it| it.created > since);
+        }
+        if has_started && self.has_level(SAFEGUARDS_FEATURE_LEVEL)? {
+            return self.refuse(|app| Refusal::Restoring { app });
         }
         Ok(())
     }

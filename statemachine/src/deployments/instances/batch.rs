@@ -236,6 +236,9 @@ pub(super) fn report(
     app: &Name,
     reports: &[LaunchReport],
 ) -> Decision<Event, Refusal, Reply> {
+    if crate::deployments::data::is_reverting(view, app)? {
+        return Ok(Accepted::unchanged());
+    }
     let number = query::serving(view, app)?.and_then(|serving| serving.rollout);
     let batch = match Batch::read(view, app, number.unwrap_or_default()) {
         Err(Stop::Refuse(_)) => return Ok(Accepted::unchanged()),

@@ -70,7 +70,7 @@ pub(crate) use evolve::{evolve, evolve_all};
 pub use hooks::{HookRun, last_hook_run};
 pub use private::{PRIVATE_PORTS, PrivatePorts, private_owner, private_ports_of};
 pub use query::{InstanceCursor, failures, instance, instances, rollout, rollouts, serving, serving_page};
-pub(crate) use request::restored_configuration;
+pub(crate) use request::{last_change, restored_configuration};
 pub use reservations::{Reservation, reservation, reserved};
 pub use routing::{AppRoutes, Availability, Exposure, app_routes, availability};
 pub use scaling::{Scaling, is_asleep, pending, scaling};

@@ -141,7 +141,9 @@ pub(super) fn advance(
             process: process.clone(),
         })),
         (Step::Checking, Progress::Checked) => Ok(Accepted::event(Event::Checked { app, rollout: number })),
-        (Step::Switching, Progress::Switched) => switch::switch(view, app, number, &rollout),
+        (Step::Switching, Progress::Switched) if !crate::deployments::data::is_reverting(view, &app)? => {
+            switch::switch(view, app, number, &rollout)
+        }
         _ => out_of_place(),
     }
 }

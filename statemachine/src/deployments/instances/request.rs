@@ -168,7 +168,7 @@ pub(super) fn rollback_target(
 }
 
 /// The last deploy or rollback that was requested.
-pub(super) fn last_change(view: &dyn View, name: &Name) -> Result<Option<Rollout>, Fault> {
+pub(crate) fn last_change(view: &dyn View, name: &Name) -> Result<Option<Rollout>, Fault> {
     let mut found = None;
     ROLLOUTS.scan(view, &Range::within(name), Order::Descending, |_, row| {
         if row.kind.runs_again() {

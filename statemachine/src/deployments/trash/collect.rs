@@ -239,6 +239,16 @@ fn declaration(view: &dyn View, app: Name, row: App) -> Result<Part, Fault> {
         Some(number) => releases::get(view, &app, number)?,
         None => None,
     };
+    // The restore is a deploy, which must not bring back the configuration that a rollback has left behind.
+    let is_rolled_back = instances::last_change(view, &app)?
+        .is_some_and(|it| it.kind == instances::Kind::Rollback && it.created > row.modified);
+    let serving_spec = release
+        .as_ref()
+        .filter(|_| is_rolled_back && !row.spec.is_group())
+        .map(|release| {
+            let spec = release.spec.clone().with_later_volumes(&row.spec, |_| true);
+            spec.to_declaration(&row.spec)
+        });
     let activity = match release {
         _ if !row.running => Activity::Stopped,
         None => Activity::NeverDeployed,
@@ -248,7 +258,7 @@ fn declaration(view: &dyn View, app: Name, row: App) -> Result<Part, Fault> {
             Activity::Serving(is_own.then_some(release.commit))
         }
     };
-    let spec = Box::new(row.spec);
+    let spec = Box::new(serving_spec.unwrap_or(row.spec));
     Ok(Part::Declaration { app, spec, activity })
 }
 
