@@ -209,7 +209,8 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
 
     // With the app goes its repository, and returns with it from the trash.
     let refs = clone.git("ls-remote onward");
-    told(&cluster, "rollback shop");
+    told(&cluster, "env set shop ROLLED_BACK=yes");
+    told(&cluster, "rollback shop 1");
     let served = page(&cluster, "shop.test");
     assert_ne!(served, "three -");
     let delete = |times| {
@@ -225,6 +226,7 @@ fn a_push_shows_its_build_and_is_refused_where_that_fails() {
         (clone.git("ls-remote onward"), page(&cluster, "shop.test")),
         (refs, served)
     );
+    assert!(!told(&cluster, "env list shop").contains("ROLLED_BACK"));
     delete(2);
     clone.git("rm -q Procfile app.py");
     clone.commit("four");

@@ -193,6 +193,19 @@ async fn use_copy(app: App, Path((name, copy)): Path<(String, String)>, call: Ca
 
 async fn delete(app: App, Path((name, copy)): Path<(String, String)>, call: Call) -> Answer {
     let name = Name(name);
+    let missing = app.read(Fresh::default(), |view| {
+        let (row, is_deleted) = (data::directories(view, &name)?, apps::get(view, &name)?.is_none());
+        Ok(row.current.filter(|it| is_deleted && row.copy(it.id).is_none()))
+    });
+    // The list shows a deleted app's directory even if it is missing. Only its record is left to delete.
+    if missing
+        .await?
+        .value
+        .is_some_and(|it| copy.len() >= PREFIX_CHARS_MIN && it.id.to_string().starts_with(&copy))
+    {
+        let give_up = onward_statemachine::Command::AppData(data::Command::GiveUp { app: name });
+        return app.propose(call, give_up).await?.answer();
+    }
     let copy = find(&app, &name, &copy).await?;
     let is_server = app
         .dependencies

@@ -301,6 +301,9 @@ impl State {
             .iter()
             .flat_map(|host| host.volume.directories.values());
         let has_unreplayed_wal = is_unreplayed || directories.any(|it| it.files.recovery.is_some());
+        if has_unreplayed_wal && matches!(row.operation, Some(Operation::Switch { .. })) {
+            includes = Writes::default();
+        }
         let ledger = self.ledger(app);
         let mut excludes = if has_unreplayed_wal {
             Writes::default()
@@ -360,6 +363,7 @@ impl State {
                 DirectoryCommand::Import { .. } => self.expect_anything(app),
                 DirectoryCommand::Delete { id, .. } => {
                     let content = self.content_of(*id);
+                    self.ledger(app).discarded.add(&content);
                     let ledger = self.ledger(app);
                     ledger.acknowledged = ledger.acknowledged.without(&content.without(&ledger.current));
                     ledger.deleted_copies.insert(*id);
@@ -384,7 +388,12 @@ impl State {
                 }
                 let kept = self.in_directories();
                 let may_be_empty = self.read(|view| data::directories(view, name)).may_be_empty;
+                let restored = self.read(|view| data::directories(view, name));
                 let ledger = self.ledger(name);
+                // With the backups goes the directory that a failed restore has unpacked from one of them.
+                if is_forced && matches!(restored.operation, Some(Operation::Revert { .. })) {
+                    ledger.deleted_copies.extend(restored.current.map(|it| it.id));
+                }
                 // A deletion promises that the data stays on its node.
                 let knows_all = is_forced
                     || may_be_empty

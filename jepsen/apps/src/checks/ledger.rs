@@ -30,6 +30,8 @@ pub struct Ledger {
     pub is_condemned: bool,
     /// The writes that the operator knows to be lost with the backups that are being deleted.
     pub expendable: Writes,
+    /// The writes in the copies that the operator has deleted.
+    pub discarded: Writes,
     pub deleted_copies: BTreeSet<Uuid>,
     /// When a fault last destroyed one of its directories.
     pub damaged_at: Option<Instant>,
@@ -221,7 +223,11 @@ impl State {
             self.check_trash(&gone);
         }
         let lost = |(app, ledger): (&Name, &Ledger)| {
-            let lost = ledger.acknowledged.among(&gone);
+            let mut lost = ledger.acknowledged.among(&gone);
+            // A retired member has the same writes as the copy that the operator has deleted.
+            if directory.files.group.is_some() && app.0 != app_of(name) {
+                lost = lost.without(&ledger.discarded);
+            }
             (!lost.is_empty() && !ledger.is_condemned && !is_confirmed).then(|| (app.clone(), lost))
         };
         if let Some((app, lost)) = self.ledgers.iter().find_map(lost) {

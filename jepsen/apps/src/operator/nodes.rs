@@ -53,6 +53,8 @@ pub(super) async fn remove(call: &Call, node: NodeId, leaves_data: bool) -> Done
     let is_agent = call.site.read(|view| agents::get(view, node)).is_some();
     let path = if is_agent { "nodes" } else { "cluster/members" };
     let cluster = call.site.lock().cluster.id;
+    // Data that arrives during the request is not noticed; see the known issues.
+    let has_data = call.site.read(data::list).iter().any(|(_, it)| it.node == node);
     let removed = call
         .api
         .delete(&format!("{path}/{node}?leave_data={leaves_data}"))
@@ -62,7 +64,7 @@ pub(super) async fn remove(call: &Call, node: NodeId, leaves_data: bool) -> Done
     if is_agent && state.cluster.id == cluster && state.read(|view| agents::get(view, node)).is_none() {
         state.leave(node);
     }
-    if removed.is_some() && !leaves_data {
+    if removed.is_some() && !leaves_data && has_data {
         state.check_departure(node);
     }
     removed
