@@ -24,14 +24,14 @@ pub(super) struct S3Options {
     s3_credentials_file: Option<PathBuf>,
 }
 
-enum Place {
+enum Storage {
     Directory(PathBuf),
     Bucket(Box<Bucket>),
 }
 
 pub(super) struct Source {
-    place: Place,
-    /// The name of the backup in that place.
+    storage: Storage,
+    /// The name of the backup in that storage.
     pub name: PathBuf,
 }
 
@@ -68,8 +68,8 @@ impl Source {
                 (location, latest(&names, &location.display().to_string())?)
             }
         };
-        let place = Place::Directory(directory.to_owned());
-        Ok(Source { place, name })
+        let storage = Storage::Directory(directory.to_owned());
+        Ok(Source { storage, name })
     }
 
     fn in_bucket(url: &str, options: &S3Options) -> Result<Source> {
@@ -100,29 +100,29 @@ impl Source {
             Some(name) => name.into(),
             None => latest(&names, &format!("s3://{url}"))?,
         };
-        let place = Place::Bucket(Box::new(bucket));
-        Ok(Source { place, name })
+        let storage = Storage::Bucket(Box::new(bucket));
+        Ok(Source { storage, name })
     }
 
-    /// The full name of a file in this place, for messages.
+    /// The full name of a file in this storage, for messages.
     pub(super) fn describe(&self, path: &Path) -> String {
-        match &self.place {
-            Place::Directory(directory) => directory.join(path).display().to_string(),
-            Place::Bucket(bucket) => bucket.url_of(&path.to_string_lossy()),
+        match &self.storage {
+            Storage::Directory(directory) => directory.join(path).display().to_string(),
+            Storage::Bucket(bucket) => bucket.url_of(&path.to_string_lossy()),
         }
     }
 
     /// `None` if the file does not exist. A download is stored in `scratch`.
     pub(super) fn fetch(&self, path: &Path, scratch: &Path) -> Result<Option<Fetched>> {
-        match &self.place {
-            Place::Directory(directory) => {
+        match &self.storage {
+            Storage::Directory(directory) => {
                 let file = directory.join(path);
                 Ok(file
                     .try_exists()
                     .with_context(|| self.describe(path))?
                     .then_some(Fetched::Local(file)))
             }
-            Place::Bucket(bucket) => {
+            Storage::Bucket(bucket) => {
                 let download = || {
                     let mut file = NamedTempFile::with_prefix_in("onward-download-", scratch)?;
                     let exists =

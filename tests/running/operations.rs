@@ -122,11 +122,16 @@ fn are_followed_canceled_and_listed() {
             .refusal(&words("app restore web 1 --yes"))
             .contains("it is a dump")
     );
-    let id = json(&cluster, "app get web")["id"].clone();
+    let app_id = || {
+        let url = format!("{}/v1/apps/web?state=true", cluster.nodes[0].http);
+        let app: Value = cluster.http.get(url).send().unwrap().json().unwrap();
+        app["id"].as_str().expect("an ID").to_owned()
+    };
+    let first_id = app_id();
     told(&cluster, "app delete web --yes");
     eventually("the records are deleted with the app", || {
         json(&cluster, "operation list")["items"] == json!([])
     });
     declare(&cluster, "web", &[RUN]);
-    assert!(id.is_string() && json(&cluster, "app get web")["id"] != id);
+    assert_ne!(app_id(), first_id);
 }

@@ -107,7 +107,6 @@ pub(super) fn details(
     let names: Vec<&str> = spec.env.keys().map(String::as_str).collect();
     let details = Details::default()
         .field("app", &app.name)
-        .field("id", Cell::maybe(app.id.as_ref()))
         .field("state", state(app))
         .field("serving", Cell::maybe(serving))
         .field("rollout", Cell::maybe(app.serving.rollout))

@@ -62,7 +62,7 @@ pub(crate) fn read_app(view: &dyn View, name: apps::Name, row: apps::App) -> Res
 impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
     fn convert_from((name, app, serving): (apps::Name, apps::App, Option<instances::Serving>)) -> Self {
         App {
-            id: Some(app.id(&name).to_string()),
+            id: None,
             name: name.0,
             parent: app
                 .spec

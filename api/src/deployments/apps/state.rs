@@ -7,7 +7,7 @@ use onward_statemachine::deployments::instances::{self, Serving, Trouble};
 use onward_statemachine::wording::reword_reason;
 use onward_statemachine::{Fault, View};
 
-/// Fills in `state`.
+/// Fills in `state` and `id`, which the client of the first release would reject.
 pub(super) fn with_state(mut app: App, view: &dyn View) -> Result<App, Fault> {
     let name = Name(app.name.clone());
     let serving = instances::serving(view, &name)?.unwrap_or_default();
@@ -16,6 +16,7 @@ pub(super) fn with_state(mut app: App, view: &dyn View) -> Result<App, Fault> {
         .iter()
         .rev()
         .filter(|good| Some(**good) < serving.release);
+    app.id = onward_statemachine::deployments::apps::get(view, &name)?.map(|row| row.id(&name).to_string());
     let (text, severity) = app.condition();
     app.state = Some(AppState {
         text,

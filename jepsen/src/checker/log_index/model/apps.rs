@@ -31,7 +31,10 @@ impl Apps {
     pub(super) fn apply(&mut self, moment: Moment<'_>, event: &Value, broken: &mut Vec<Broken>) {
         let name = text(event, "app").to_owned();
         let kind = text(event, "event");
-        if kind.starts_with("node_") || kind.starts_with("agent") {
+        if kind.starts_with("node_")
+            || kind.starts_with("agent")
+            || ["site_operation", "trash"].contains(&kind)
+        {
             return;
         }
         if kind == "removed" {

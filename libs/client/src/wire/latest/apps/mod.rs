@@ -34,7 +34,8 @@ pub struct PortError {
 pub struct App {
     /// The app's name: a DNS label, at most 63 characters.
     pub name: String,
-    /// Never reused: a later app of the same name has another ID, even after a restore.
+    /// Never reused: a later app of the same name has another ID, even after a restore. Present only if the request has
+    /// `state=true`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<String>,
     /// The app's latest specification.
