@@ -364,6 +364,10 @@ impl State {
                 DirectoryCommand::Delete { id, .. } => {
                     let content = self.content_of(*id);
                     self.ledger(app).discarded.add(&content);
+                    // A new app of the name starts a new ledger, perhaps before the node has deleted the copy.
+                    for (_, trashed) in self.trashed.values_mut() {
+                        trashed.deleted_copies.insert(*id);
+                    }
                     let ledger = self.ledger(app);
                     ledger.acknowledged = ledger.acknowledged.without(&content.without(&ledger.current));
                     ledger.deleted_copies.insert(*id);

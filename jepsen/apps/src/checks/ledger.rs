@@ -218,6 +218,7 @@ impl State {
         let is_confirmed = self
             .ledgers
             .values()
+            .chain(self.trashed.values().map(|(_, ledger)| ledger))
             .any(|it| id.is_some_and(|id| it.deleted_copies.contains(&id)));
         if !is_confirmed {
             self.check_trash(&gone);
