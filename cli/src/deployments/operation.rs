@@ -12,7 +12,7 @@ use onward_api_client::wire::operations::Operation;
 use std::time::{Duration, Instant};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long one step lasts before the command says what may be holding it up.
+/// How long one step lasts before the command prints a hint about the delay.
 const HINT_AFTER: Duration = Duration::from_secs(30);
 
 commands! {

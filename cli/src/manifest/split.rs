@@ -10,7 +10,7 @@ use serde_json::Value;
 const PART_OBJECTS_MAX: usize = 1000;
 const PART_BYTES_MAX: usize = 2 << 20;
 
-/// Objects depend only on those of earlier kinds, and services on their groups.
+/// An object depends only on objects of earlier kinds, and a service on its group.
 fn rank(object: &Value) -> (Option<usize>, bool) {
     let kind = KINDS.iter().position(|kind| object["kind"] == *kind);
     (kind, object["spec"].get("services").is_none())

@@ -123,7 +123,7 @@ pub(crate) fn evolve(
     Ok(())
 }
 
-/// Whoever gets the app's name next must not see these records.
+/// The next owner of the app's name must not see these records.
 pub(crate) fn forget(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
     let subject = &Subject::App(app.clone());
     for (id, _) in in_scope(txn, subject)? {

@@ -112,7 +112,7 @@ impl Client {
         .await
     }
 
-    /// Lists operations, newest first. Those of an `app` include those of its add-ons.
+    /// Lists operations, newest first. With `app`, the list includes its add-ons' operations.
     pub async fn operation_list(
         &self,
         app: Option<&str>,

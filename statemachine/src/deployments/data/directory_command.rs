@@ -421,7 +421,7 @@ impl Draft<'_> {
         // A late report may have claimed a directory that was given up before. No replica can start on that one.
         let mut own = self.row.copies.iter().filter(|it| it.node == node).peekable();
         let is_set_aside = own.peek().is_some() && own.all(|it| it.observed.kind != Kind::InPlace);
-        // A replica that is starting would go on to serve from the directory that was given up.
+        // A replica that is starting would then serve from the directory that was given up.
         let is_starting = !serving.live.is_empty()
             && self.row.problem().is_none()
             && !is_set_aside

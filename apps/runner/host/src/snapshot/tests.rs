@@ -3,7 +3,7 @@ use std::cell::Cell;
 use std::process::Command;
 use std::time::SystemTime;
 
-/// Runs when the app goes on.
+/// Runs when the app resumes.
 struct Thaw<F: FnMut()>(F);
 
 impl<F: FnMut()> Drop for Thaw<F> {
