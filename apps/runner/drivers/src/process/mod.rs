@@ -55,7 +55,8 @@ const KILL_TIME: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(20);
 
 /// Waits for the run command and leaves its exit status. `$1` is the command, `$2` the file. A stop signal goes to the
-/// whole group; the supervisor itself only keeps waiting.
+/// whole group. The supervisor ignores it, because a handler would make `wait` return the signal instead of the status. It uses a
+/// handler only until the command has started, which would inherit an ignored signal.
 /// `$3` is the mark that its children inherit; without prlimit(1) there is none. `$4` is the command's OOM score adjustment. The
 /// rest are the words before the command that make it another user's. The command has the usual umask; what the supervisor writes is the node's.
 const SUPERVISOR: &str = r#"
@@ -63,10 +64,10 @@ trap : TERM INT HUP
 prlimit --pid $$ --rttime="$3:" >/dev/null 2>&1
 (umask 022; echo "$4" 2>/dev/null >/proc/self/oom_score_adj; run=$1; shift 4; exec "$@" /bin/sh -c "$run") &
 child=$!
+trap '' TERM INT HUP
 exec >/dev/null 2>&1
-wait "$child"; status=$?
-while kill -0 "$child" 2>/dev/null; do wait "$child"; status=$?; done
-printf '%s\n' "$status" >"$2.new" && mv "$2.new" "$2"
+wait "$child"
+printf '%s\n' "$?" >"$2.new" && mv "$2.new" "$2"
 "#;
 
 /// With this variable, only the command's own process group gets the stop signal at first, as in a container.
