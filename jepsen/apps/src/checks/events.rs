@@ -256,17 +256,20 @@ impl State {
         }
     }
 
-    fn content_of(&self, id: uuid::Uuid) -> Writes {
+    fn directory_with(&self, id: uuid::Uuid) -> Option<&Directory> {
         let mut directories = self
             .hosts
             .iter()
             .flat_map(|host| host.volume.directories.values());
-        let found = directories.find(|it| it.marker.is_some_and(|marker| marker.identity.id == id));
+        directories.find(|it| it.marker.is_some_and(|marker| marker.identity.id == id))
+    }
+
+    fn content_of(&self, id: uuid::Uuid) -> Writes {
         let content = |it: &Directory| match (&it.files.dump, it.marker.map(|marker| marker.content)) {
             (Some(dump), Some(Content::Dump)) => dump.writes().clone(),
             _ => it.files.content().clone(),
         };
-        found.map(content).unwrap_or_default()
+        self.directory_with(id).map(content).unwrap_or_default()
     }
 
     /// Notes the data that the operation in progress is to bring back.
@@ -291,7 +294,14 @@ impl State {
                     purpose: Purpose::Use,
                 }),
                 _,
-            ) => includes = self.content_of(*id),
+            ) => {
+                // A directory that was set aside before that request took effect still has it.
+                let upgrade = self.directory_with(*id).and_then(|it| it.files.upgrade.as_ref());
+                if upgrade.is_some_and(|it| it.uses_old_data) {
+                    return self.expect_anything(app);
+                }
+                includes = self.content_of(*id);
+            }
             (Some(Operation::Unpack { .. }), _) => {}
             // An undo has canceled an operation.
             _ => return,

@@ -9,6 +9,7 @@ use crate::writes::Writes;
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{addons, data, jobs};
+use onward_statemachine::files::Digest;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -190,6 +191,10 @@ impl State {
             }
             Ok(digests)
         });
+        self.in_archives(digests)
+    }
+
+    pub(super) fn in_archives(&self, digests: Vec<Digest>) -> Writes {
         let mut writes = Writes::default();
         for digest in digests {
             match &self.files[&digest] {

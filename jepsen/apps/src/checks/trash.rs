@@ -42,13 +42,24 @@ impl State {
         }
     }
 
-    /// Onward has deleted the last copy of these writes, and no user has named their directory.
+    /// The writes that are in the backups of this entry.
+    fn in_entry(&self, id: trash::Id) -> Writes {
+        let mut digests = Vec::new();
+        for part in self.read(|view| trash::parts(view, id)) {
+            if let Part::Backups(_, shelf) = part {
+                digests.extend(shelf.backups.iter().map(|it| it.digest));
+            }
+        }
+        self.in_archives(digests)
+    }
+
+    /// Onward has deleted the last copy of these writes outside the trash, and no user has named their directory.
     pub(super) fn check_trash(&mut self, gone: &Writes) {
-        let lost = |(app, ledger): &(Name, Ledger)| {
-            let lost = ledger.current.among(gone);
+        let lost = |(id, (app, ledger)): (&trash::Id, &(Name, Ledger))| {
+            let lost = ledger.current.among(gone).without(&self.in_entry(*id));
             (!lost.is_empty() && ledger.replacements.is_empty()).then(|| (app.clone(), lost))
         };
-        if let Some((app, lost)) = self.trashed.values().find_map(lost) {
+        if let Some((app, lost)) = self.trashed.iter().find_map(lost) {
             let text = format!("`{app}` is in the trash, and its writes {lost} are deleted");
             self.violate(Check::Durability, Some(&app), text);
         }

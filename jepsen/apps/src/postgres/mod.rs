@@ -65,7 +65,7 @@ pub struct Recovery {
 pub struct Upgrade {
     from: String,
     to: String,
-    uses_old_data: bool,
+    pub uses_old_data: bool,
 }
 
 /// A running server.
