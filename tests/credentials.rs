@@ -274,3 +274,122 @@ fn derived_keys_raise_alarms_after_a_key_renewal_until_they_are_replaced() {
     let left = alarms(&cluster);
     assert!(!left.contains("stolen"), "{left}");
 }
+
+#[test]
+fn one_command_replaces_what_a_stolen_backup_reveals() {
+    let cluster = Secure::start(1);
+    admin(
+        &cluster,
+        "app set shop --archive shop.tar.gz --run ./web --no-deploy",
+    );
+    admin(&cluster, "addon add shop postgres");
+    let sql = |statement: &str| {
+        cluster.ok(
+            &["addon", "shell", "shop", "postgres", "--", "-XAtc", statement],
+            "",
+        )
+    };
+    sql("CREATE TABLE orders AS SELECT 42 AS id");
+    let password = || {
+        cluster.ok(
+            &[
+                "addon",
+                "shell",
+                "shop",
+                "postgres",
+                "--",
+                "-XAtc",
+                "\\! printenv PGPASSWORD",
+            ],
+            "",
+        )
+    };
+    admin(
+        &cluster,
+        "app set site --repository https://127.0.0.1:1/site.git --deploy-on-push --no-deploy",
+    );
+    cluster.ok(&words("secret put stripe"), "one");
+    let webhook = || json(&cluster, "app webhook site")["secret"].clone();
+    let (old_password, old_webhook) = (password(), webhook());
+    let exposed = || {
+        let listed = json(&cluster, "credential list --exposed");
+        let items = listed["items"].as_array().expect("a list").iter();
+        Vec::from_iter(items.map(|it| it["name"].as_str().expect("a name").to_owned()))
+    };
+    let has_alarm = || admin(&cluster, "alarm list").contains("credential list --exposed");
+    assert!(exposed().is_empty());
+
+    renew_keys(&cluster);
+    assert_eq!(exposed(), ["stripe", "shop/postgres", "site"]);
+    eventually("an alarm", has_alarm);
+    let rotated = run(&mut cluster.cli(&words("credential rotate --yes")), "");
+    let advice = messages(&rotated);
+    assert!(
+        advice.contains("onward app webhook site") && advice.contains("onward secret put stripe"),
+        "{advice}"
+    );
+    assert_ne!(webhook(), old_webhook);
+    eventually("a new password", || exposed() == ["stripe"]);
+    assert_ne!(password(), old_password);
+    assert_eq!(sql("TABLE orders").trim(), "42");
+    let old = format!(
+        "\\! PGPASSWORD={} psql -XAtc 'TABLE orders' 2>&1",
+        old_password.trim()
+    );
+    assert!(sql(&old).contains("password authentication failed"));
+
+    cluster.ok(&words("secret put stripe"), "two");
+    assert!(exposed().is_empty());
+    eventually("no alarm", || !has_alarm());
+    let before = (password(), webhook());
+    admin(&cluster, "addon rotate-password shop postgres --yes");
+    admin(&cluster, "app webhook site --rotate");
+    assert!(password() != before.0 && webhook() != before.1);
+}
+
+#[test]
+fn a_person_is_revoked_completely_and_their_access_to_data_is_on_record() {
+    let cluster = Secure::start(1);
+    let laptop = admin(
+        &cluster,
+        "token create laptop --role admin --person Ann@north.example",
+    );
+    let desk = admin(&cluster, "token create desk --role reader");
+    admin(&cluster, "token assign desk ann@north.example");
+    let script = said(&with_token(
+        &cluster,
+        &laptop,
+        "token create script --role reader",
+    ));
+    let other = admin(
+        &cluster,
+        "token create other --role reader --person bo@north.example",
+    );
+    assert_eq!(
+        admin(&cluster, "credential list")
+            .matches("ann@north.example")
+            .count(),
+        3
+    );
+
+    let backup = cluster.dir.path().join("stolen.backup");
+    said(&with_token(
+        &cluster,
+        &laptop,
+        &format!("cluster backup {}", path(&backup)),
+    ));
+    let events = json(&cluster, "event list --actor laptop").to_string();
+    assert!(
+        events.contains("data_accessed") && events.contains("cluster_backup"),
+        "{events}"
+    );
+
+    admin(&cluster, "token revoke ann@north.example --person --yes");
+    for token in [&laptop, &desk, &script] {
+        refused(&with_token(&cluster, token, "whoami"), "invalid token");
+    }
+    said(&with_token(&cluster, &other, "whoami"));
+    let empty = with_token(&cluster, "", "whoami");
+    assert!(String::from_utf8_lossy(&empty.stderr).contains("ONWARD_TOKEN is set but empty"));
+    assert!(!empty.status.success());
+}

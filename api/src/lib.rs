@@ -57,6 +57,7 @@ pub use onward_api_client::{backup, client, wire};
 pub use router::{alarm_survey, boot_files, guard_past_documents, router};
 pub use server::app::{Dependencies, Limits};
 pub use server::app_metrics::AppMetrics;
+pub use server::audit::Auditor;
 pub use server::census::SharedCensus;
 pub use server::hosts::{Hosts, is_browser};
 pub use server::problem;

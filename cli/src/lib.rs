@@ -31,7 +31,7 @@ pub use command_line::{help, parse, prepared};
 pub use machines::inventory::read_inventory;
 pub use shell::{Consistency, EXIT_CODES, Format, Global, MORE, Typed, text, units};
 
-use access::{git_credential, invitation, login, role, secret, team, token};
+use access::{credential, git_credential, invitation, login, role, secret, team, token};
 use clap::Subcommand;
 use deployments::{addons, app, deploy, exec, job, logs, node};
 use history::event;
@@ -269,6 +269,9 @@ To back up or restore one part:
         /// Create, list and revoke access tokens
         #[command(subcommand, visible_alias = "tokens", after_help = examples!["token create ann --role admin", "token list"])]
         Token(token::Command) => token::run,
+        /// List all tokens, passwords and keys, and rotate them after a theft
+        #[command(subcommand, visible_alias = "credentials", after_help = examples!["credential list", "credential rotate"])]
+        Credential(credential::Command) => credential::run,
         /// List and revoke the invitations of servers and agents
         #[command(subcommand, visible_alias = "invitations", after_help = examples!["invitation list", "invitation revoke 3f9a0c21d7e4"])]
         Invitation(invitation::Command) => invitation::run,

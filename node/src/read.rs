@@ -109,6 +109,12 @@ pub trait Reader: Send + Sync + 'static {
     /// The last applied revision and its age.
     fn stamp(&self) -> Stamp;
 
+    /// How long ago this node last knew that it was in contact with a majority of the voters, in ms. Unlike [`Stamp::age_ms`],
+    /// this grows on a leader that is cut off.
+    fn cut_off_ms(&self) -> u64 {
+        self.stamp().age_ms
+    }
+
     /// The state as of the revision `at`, which this node must have applied.
     fn past(&self, at: Revision) -> BoxFuture<'_, Result<Arc<dyn Past>, PastError>>;
 

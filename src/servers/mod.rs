@@ -293,6 +293,9 @@ impl Bound {
         ));
         node.spawn(app_metrics.clone().run());
 
+        let auditor = Arc::new(onward_api::Auditor::new(context().proposer, &own.data_dir));
+        node.spawn(auditor.clone().run());
+
         let api = Dependencies {
             proposer: node.context.for_clients().proposer,
             reader: context().reader,
@@ -308,6 +311,7 @@ impl Bound {
             log_drains: Some(node.start_log_drains(&apps, agents.clone())),
             alarms_seen: onward_node::FirstSeen::default(),
             census: onward_api::SharedCensus::default(),
+            auditor: Some(auditor),
             databases: Some(apps.databases()),
             images: Some(apps.images()),
             kubernetes: Some(apps.kubernetes()),

@@ -210,6 +210,7 @@ fn run_for_teams(
     for event in &inherited {
         teams::evolve(&mut overlay, ctx, event)?;
     }
+    teams::check_new_apps(txn, &overlay, &accepted.events).map_err(|stop| stop.map(Refusal::Teams))?;
     teams::check_quotas(txn, &overlay, &accepted.events).map_err(|stop| stop.map(Refusal::Teams))?;
     let changes = overlay.into_changes();
     txn.merge(changes);

@@ -411,3 +411,14 @@ pub const TRASH_HOLDERS: u8 = 0xcb;
 pub const LAST_TRASH_ENTRY: u8 = 0xcc;
 /// The add-ons that have not been ready since they returned from the trash, by (app, kind).
 pub const RESTORED_ADDONS: u8 = 0xcd;
+
+/// The people who own tokens, by token name.
+pub const TOKEN_OWNERS: u8 = 0xce;
+/// When the sign-ins of a person to apps were ended, by e-mail address or subject.
+pub const SIGNED_OUT_VISITORS: u8 = 0xcf;
+/// The last rotation of each add-on's password, by (app, kind).
+pub const ADDON_PASSWORDS: u8 = 0xd0;
+/// The last rotation of each webhook secret, by app.
+pub const WEBHOOK_ROTATIONS: u8 = 0xd1;
+/// The revision at which each certificate got its private key, by name.
+pub const CERTIFICATE_KEYS: u8 = 0xd2;

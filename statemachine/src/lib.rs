@@ -41,6 +41,7 @@ pub mod objects;
 pub mod operations;
 pub mod prefetch;
 pub mod recovery;
+mod retries;
 pub mod secrets;
 pub mod services;
 pub mod settings;

@@ -85,9 +85,11 @@ fn a_member_needs_no_role_and_other_teams_see_nothing() {
         "{owned}"
     );
 
-    // Other teams get an app's address only if its owner shares it.
+    // Other teams get an app's address only if its owner shares it, and they ask for it.
     assert!(!blue.ok("run blog -- env").contains("SHOP_PORT"));
     red.ok("team share shop --with blue");
+    assert!(!blue.ok("run blog -- env").contains("SHOP_PORT"));
+    blue.ok("app set blog --uses shop");
     assert!(blue.ok("run blog -- env").contains("SHOP_PORT"));
     refused(&blue.run("app get shop"), "app `blue--shop` not found");
 
@@ -182,4 +184,91 @@ fn a_team_that_is_restricted_to_containers_builds_and_runs_them() {
         container.trim(),
     ]);
     assert_eq!(limits.trim(), format!("{} 250000000", 256 << 20));
+}
+
+#[test]
+fn every_kind_of_process_obeys_the_policy_of_its_team() {
+    let site = Secure::start(1);
+    let red = Member::of_new_team(&site, "red");
+    red.clone.write(
+        "onward.yaml",
+        "kind: app\nname: shop\nspec:\n  jobs:\n    report: {run: 'true'}\n",
+    );
+    red.clone.commit("job");
+    red.clone.git(&red.push("shop"));
+    let processes = ["run shop -- true", "job run shop report", "deploy shop --rebuild"];
+    for line in processes {
+        red.ok(line);
+    }
+    let policies = [
+        ("team suspend red --yes", "suspended", "team resume red"),
+        (
+            "team set red --containers-only true",
+            "only in containers",
+            "team set red --containers-only false",
+        ),
+    ];
+    for (policy, reason, undo) in policies {
+        site.ok(&words(policy), "");
+        for line in processes {
+            let output = red.run(line);
+            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+            assert!(
+                !output.status.success() && text.contains(reason),
+                "{policy}, {line}: {text}"
+            );
+        }
+        site.ok(&words(undo), "");
+    }
+}
+
+#[test]
+fn protection_ends_only_on_request() {
+    let site = Secure::start(1);
+    let red = Member::of_new_team(&site, "red");
+    red.ok("secret put loki");
+    refused(
+        &run(&mut site.cli(&words("secret put loki")), "other"),
+        "belongs to team `red`",
+    );
+    refused(
+        &run(&mut site.cli(&words("secret put loki --team blue")), "other"),
+        "does not belong",
+    );
+    site.ok(&words("secret put loki --team red"), "other");
+
+    red.ok("app set wiki --image nginx --auth hard --no-deploy");
+    let is_protected_after = |fields: &str| {
+        let manifest = format!("kind: app\nname: wiki\nspec: {{image: nginx, env: {{A: b}}{fields}}}\n");
+        site.ok(&words("apply -f - --yes"), &manifest);
+        red.ok("app get wiki -o json").contains("\"hard\"")
+    };
+    assert!(is_protected_after(""));
+    assert!(!is_protected_after(", auth: {}"));
+
+    // The upload is refused before it is received, also without its size.
+    site.ok(&words("team set red --storage 1"), "");
+    let ca = reqwest::Certificate::from_pem(&std::fs::read(site.text("/ca_file")).expect("readable"));
+    let client = crate::support::http_builder()
+        .tls_certs_only([ca.expect("PEM")])
+        .build()
+        .expect("a client");
+    let content = vec![7; 2 << 20];
+    for body in [
+        content.clone().into(),
+        reqwest::blocking::Body::new(std::io::Cursor::new(content)),
+    ] {
+        let request = client.put(format!("{}/v1/files/large", site.text("/nodes/0/http")));
+        let problem: Value = request
+            .bearer_auth(&red.token)
+            .body(body)
+            .send()
+            .and_then(|it| it.json())
+            .expect("JSON");
+        assert!(
+            problem["detail"].to_string().contains("quota `storage_mib`"),
+            "{problem}"
+        );
+        assert!(problem["revision"].is_null(), "{problem}");
+    }
 }

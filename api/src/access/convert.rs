@@ -153,6 +153,15 @@ impl ConvertFrom<access::Event> for Event {
             access::Event::InvitationEnded { .. } => Event::InvitationEnded {},
             access::Event::KeysRenewed => Event::KeysRenewed {},
             access::Event::VisitorsSignedOut => Event::VisitorsSignedOut {},
+            access::Event::PersonAssigned { name, person } => Event::PersonAssigned { name, person },
+            access::Event::PersonSignedOut { visitors } => Event::PersonSignedOut {
+                visitors: Vec::from_iter(visitors),
+            },
+            access::Event::DataAccessed(access) => Event::DataAccessed {
+                action: access.action.name().to_owned(),
+                name: Some(access.object).filter(|name| !name.is_empty()),
+                granted_at: access.granted_at.map(time),
+            },
             access::Event::TokensUsed { names } => Event::TokensUsed {
                 names: names.into_iter().collect(),
             },

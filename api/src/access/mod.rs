@@ -1,11 +1,14 @@
 //! Tokens, roles, and invitations of new servers.
 
 pub(crate) mod convert;
+mod credentials;
 pub(crate) mod derived_keys;
 pub(crate) mod endings;
 pub(crate) mod exposure;
+pub(crate) mod inventory;
 mod invitations;
 mod join;
+mod people;
 mod renewal;
 mod routes;
 mod sessions;
@@ -17,6 +20,7 @@ use crate::server::routes::Routes;
 use crate::subjects::{self, AffectedObjects, HistoryObject, Life, Role, Subject, Token, named, whole};
 use crate::wire::access as wire;
 use onward_statemachine::access::{self, Event as Happening};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Event as Logged, Fault, View};
 use serde_json::Value;
 use std::borrow::Cow;
@@ -81,9 +85,17 @@ codes!(access::Refusal {
 });
 
 pub(crate) fn routes(routes: Routes) -> Routes {
-    crate::sso::routes(sessions::routes(renewal::routes(join::routes(routes::routes(
-        invitations::routes(routes),
-    )))))
+    let modules = [
+        invitations::routes,
+        routes::routes,
+        people::routes,
+        credentials::routes,
+        join::routes,
+        renewal::routes,
+        sessions::routes,
+        crate::sso::routes,
+    ];
+    modules.iter().fold(routes, |routes, add| add(routes))
 }
 
 impl AffectedObjects for Happening {
@@ -101,13 +113,18 @@ impl AffectedObjects for Happening {
             | Happening::PasswordRemoved { name }
             | Happening::TokenRolesSet { name, .. }
             | Happening::TokenGivenToTeam { name, .. }
+            | Happening::PersonAssigned { name, .. }
             | Happening::SignedIn { name, .. } => {
                 found.insert(Subject::Token(Token(name.clone())));
             }
             Happening::TokensUsed { names } => {
                 found.extend(names.iter().cloned().map(|name| Subject::Token(Token(name))));
             }
+            Happening::DataAccessed(access) => {
+                found.extend(access.app().map(|app| Subject::App(Name(app.to_owned()))));
+            }
             Happening::Invited { .. }
+            | Happening::PersonSignedOut { .. }
             | Happening::InvitationUsed { .. }
             | Happening::InvitationEnded { .. }
             | Happening::KeysRenewed
@@ -165,6 +182,7 @@ impl HistoryObject for Token {
                 | Happening::PasswordRemoved { name }
                 | Happening::TokenRolesSet { name, .. }
                 | Happening::TokenGivenToTeam { name, .. }
+                | Happening::PersonAssigned { name, .. }
                 | Happening::SignedIn { name, .. },
             ) => *name == self.0,
             _ => false,

@@ -1,6 +1,6 @@
 //! `/v1/cluster/keys`: renews the keys of the cluster, after a disk with them was stolen.
 
-use super::{derived_keys, invitations};
+use super::{derived_keys, inventory, invitations};
 use crate::deployments::agents;
 use crate::secrets::routes::propose_any;
 use crate::server::answer::Answer;
@@ -11,9 +11,7 @@ use crate::server::request::{Call, Json};
 use crate::wire::access::{RenewKeys, RenewedKeys};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::access::{self, LINEAGE_FEATURE_LEVEL};
-use onward_statemachine::deployments::addons;
-use onward_statemachine::deployments::agents::kubernetes;
-use onward_statemachine::{Command, Fault, Millis, NodeId, View, certificates, system};
+use onward_statemachine::{Command, Fault, Millis, NodeId, View, system};
 
 endpoints! {
     tag "cluster";
@@ -50,6 +48,12 @@ async fn renew(app: App, call: Call, Json(body): Json<RenewKeys>) -> Answer {
              again to replace them, and to get the recovery key for new backups"
         )));
     }
+    // The webhook secrets of new apps derive from the newest seed. If this fails, the inventory shows them as exposed.
+    if let Some(https) = &services.https
+        && let Err(error) = https.keys().prepare().await
+    {
+        tracing::warn!(error, "cannot create a new seed for webhook secrets");
+    }
     let keys = keys.shown();
     let now = services.proposer.now();
     done.answer_with(&RenewedKeys {
@@ -71,46 +75,13 @@ fn commit(vault: &Vault, view: &dyn View) -> Result<(Command, String), VaultErro
     Ok((command, recovery_key))
 }
 
-/// The credentials in the servers' own secrets. A renewal encrypts them again, but does not change them.
-fn exposed_credentials(view: &dyn View) -> Result<Vec<String>, Fault> {
-    let mut warnings = Vec::new();
-    if !kubernetes::list(view)?.is_empty() {
-        warnings.push(
-            "the old keys decrypt Onward's credentials for Kubernetes; revoke them there, and run `onward kubernetes add` again"
-                .to_owned(),
-        );
-    }
-    let stored = certificates::list(view, None, usize::MAX)?.items;
-    if !stored.is_empty() {
-        let names = Vec::from_iter(stored.into_iter().map(|(name, _)| name));
-        warnings.push(format!(
-            "the old keys decrypt the private keys of these certificates; replace each with `onward https renew` or `onward https \
-             put`, and revoke the old one at its CA: {}",
-            names.join(", ")
-        ));
-    }
-    let databases = Vec::from_iter(
-        addons::list(view)?
-            .into_iter()
-            .map(|(id, _)| format!("{}/{}", id.app, id.kind)),
-    );
-    if !databases.is_empty() {
-        warnings.push(format!(
-            "the old keys decrypt the passwords of these add-ons; export, remove, add and import each one that the thief can \
-             reach: {}",
-            databases.join(", ")
-        ));
-    }
-    Ok(warnings)
-}
-
 fn warnings(view: &dyn View, now: Millis) -> Result<Vec<String>, Fault> {
     let mut warnings = agents::warnings_of_renewal(view)?;
     let exposed = derived_keys::dns_alarms(view)?
         .into_iter()
-        .chain(derived_keys::tang_alarm(view)?);
+        .chain(derived_keys::tang_alarm(view)?)
+        .chain(inventory::alarm(view)?);
     warnings.extend(exposed.map(|alarm| alarm.to_string()));
-    warnings.extend(exposed_credentials(view)?);
     if access::last_key_renewal(view)?.is_none() {
         warnings.push(format!(
             "below feature level {LINEAGE_FEATURE_LEVEL}, open invitations stay valid (there are {}), and DNSSEC, TSIG \

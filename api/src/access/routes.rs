@@ -10,7 +10,7 @@ use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Now, Read, query};
 use crate::server::problem::NOT_FOUND;
-use crate::server::request::{Call, Conditional, Fresh, Json, Params, Path};
+use crate::server::request::{Call, Conditional, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::access::{CreateToken, Dependents, Role, Rules, SetRole, Token, WhoAmI};
 use onward_statemachine::access::{self, BUILT_IN, Command, Grants, Rule};
 use onward_statemachine::{Command as AnyCommand, Fault, Millis, View};
@@ -29,6 +29,13 @@ query! {
     }
 }
 
+query! {
+    NewToken {
+        /// The email address of the person who owns the token. Requires `write token/*`.
+        person: Option<String>,
+    }
+}
+
 endpoints! {
     tag "access";
 
@@ -42,7 +49,7 @@ endpoints! {
 
     /// Create a token from the hash of its secret
     TOKEN_CREATE => create,
-        Some(Write, Token), writes, body<CreateToken>, done;
+        Some(Write, Token), writes, query<NewToken>, body<CreateToken>, done;
 
     /// Get a token, without its secret
     TOKEN_GET => get_token,
@@ -135,11 +142,20 @@ async fn get_token(app: App, Path(name): Path<String>, Params(read): Params<Read
         .answer()
 }
 
-async fn create(app: App, call: Call, Json(mut token): Json<CreateToken>) -> Answer {
+async fn create(
+    app: App,
+    call: Call,
+    OptionalParams(NewToken { person }): OptionalParams<NewToken>,
+    Json(mut token): Json<CreateToken>,
+) -> Answer {
     token.roles.iter_mut().for_each(|role| app.resolve_role(role));
-    app.propose(call, AnyCommand::Access(token.try_convert()?))
-        .await?
-        .answer()
+    let name = token.name.clone();
+    let create = AnyCommand::Access(token.try_convert()?);
+    let Some(person) = person else {
+        return app.propose(call, create).await?.answer();
+    };
+    let assign = AnyCommand::Access(Command::AssignPerson { name, person });
+    app.propose_together(call, vec![create, assign]).await?.answer()
 }
 
 /// What a token has issued, together with `others`; `None` if there is no such token.
@@ -159,9 +175,24 @@ fn dependents(
             .into_iter()
             .filter(|it| it != name && !descendants.contains(it)),
     ));
-    let family = BTreeSet::from_iter(descendants.iter().map(String::as_str).chain([name]));
+    issued_by(view, now, Some(name), descendants, cascades).map(Some)
+}
+
+/// The passwords that a token and its descendants have set, and the invitations that end with those that are revoked.
+pub(super) fn issued_by(
+    view: &dyn View,
+    now: Millis,
+    name: Option<&str>,
+    descendants: Vec<String>,
+    cascades: bool,
+) -> Result<Dependents, Fault> {
+    let family = BTreeSet::from_iter(descendants.iter().map(String::as_str).chain(name));
     let passwords = access::passwords_set_by(view, &family)?;
-    let issuers = if cascades { family } else { BTreeSet::from([name]) };
+    let issuers = if cascades {
+        family
+    } else {
+        BTreeSet::from_iter(name)
+    };
     let invitations = invitations::open(view, now)?
         .into_iter()
         .map(|(_, invitation)| invitation)
@@ -171,11 +202,11 @@ fn dependents(
                 .is_some_and(|token| issuers.contains(token))
         })
         .collect();
-    Ok(Some(Dependents {
+    Ok(Dependents {
         descendants,
         invitations,
         passwords,
-    }))
+    })
 }
 
 async fn get_dependents(app: App, Path(name): Path<String>, Params(read): Params<Read>) -> Answer {
@@ -196,7 +227,7 @@ async fn revoke(app: App, Path(name): Path<String>, Params(cascade): Params<Casc
     let found = app
         .read(Fresh::default(), |view| {
             let others = if is_person {
-                access::tokens_of_person(view, &name)?
+                access::Holdings::of_token(view, &name)?.tokens
             } else {
                 BTreeSet::new()
             };

@@ -65,8 +65,16 @@ fn check_target(target: &str) -> Result<(), Invalid> {
     Err(Invalid::new("target", reason))
 }
 
+fn stored(app: &App, target: &str) -> String {
+    if target.ends_with('*') {
+        return target.to_owned();
+    }
+    String::from_utf8_lossy(&app.stored_object(target.as_bytes())).into_owned()
+}
+
 async fn set(app: App, Path(target): Path<String>, call: Call, Json(silence): Json<NewSilence>) -> Answer {
     check_target(&target)?;
+    let target = stored(&app, &target);
     let NewSilence { duration_ms, reason } = silence;
     app.propose(
         call,
@@ -81,6 +89,7 @@ async fn set(app: App, Path(target): Path<String>, call: Call, Json(silence): Js
 }
 
 async fn delete(app: App, Path(target): Path<String>, call: Call) -> Answer {
+    let target = stored(&app, &target);
     app.propose(call, AnyCommand::Alarms(Command::Unsilence { target }))
         .await?
         .answer()

@@ -53,6 +53,8 @@ endpoints! {
     ADDON_CONFIGURE => configure, Named(Write, App), writes, query<AddAddon>, body<AddonOptions>, done;
     /// Change the major version of an add-on's server
     ADDON_UPGRADE => upgrade, Named(Write, App), writes, body<UpgradeAddon>, done;
+    /// Change the password of an add-on, and deploy its app again
+    ADDON_ROTATE_PASSWORD => rotate_password, Named(Write, App), writes, done;
     /// Move an add-on to the trash, with its data and backups
     ADDON_REMOVE => remove, Named(Write, App), writes, query<RemoveAddon>, done;
 }
@@ -333,6 +335,16 @@ async fn upgrade(
     app.propose(call, Command::Addons(command)).await?.answer()
 }
 
+async fn rotate_password(app: App, Path((name, kind)): Path<(String, String)>, call: Call) -> Answer {
+    let id = Id {
+        app: Name(name),
+        kind,
+    };
+    app.propose(call, Command::Addons(addons::Command::RotatePassword { id }))
+        .await?
+        .answer()
+}
+
 async fn remove(
     app: App,
     Path((name, kind)): Path<(String, String)>,
@@ -406,6 +418,8 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::Failed { reason, .. } => ("failed", Some(reason)),
             addons::Event::Removing { .. } => ("removing", None),
             addons::Event::Removed { .. } => ("removed", None),
+            addons::Event::RotationRequested { .. } => ("password_rotation_requested", None),
+            addons::Event::RotationRefused { .. } => ("password_rotation_refused", None),
             addons::Event::Restored { .. } => ("restored", None),
         };
         Event::Addon {

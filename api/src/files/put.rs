@@ -14,6 +14,7 @@ use http::{HeaderMap, Uri, header};
 use http_body_util::BodyExt;
 use onward_node::{FileStore, Upload, UploadHeader};
 use onward_statemachine::files::{self, Digest, bucket};
+use onward_statemachine::teams::{Object, Owned, StorageLeft};
 use onward_statemachine::{Command, Fault, Revision, Stop, View};
 use std::time::Duration;
 
@@ -37,6 +38,22 @@ struct PutRequest<'a> {
     expect: Option<Revision>,
 }
 
+/// `None` also for content that the cluster has already, which takes no more space.
+fn storage_left(app: &App, view: &dyn View, wanted: &PutRequest<'_>) -> Result<Option<StorageLeft>, Fault> {
+    if let Some(digest) = &wanted.digest
+        && files::content(view, digest)?.is_some_and(|it| Some(it.size) == wanted.size)
+    {
+        return Ok(None);
+    }
+    app.session
+        .storage_left(view, &Object::new(Owned::File, wanted.name))
+}
+
+fn over_quota(left: &StorageLeft, size: u64) -> Problem {
+    let refusal = left.refusal(size);
+    refusal.code().because(refusal.to_string())
+}
+
 /// Refuses early what the log would refuse after the upload. Returns whether the servers store the file with this content already.
 async fn check(
     app: &App,
@@ -53,6 +70,9 @@ async fn check(
             Ok(()) => {}
             Err(Stop::Refuse(refusal)) => return Ok(Err(refusal.code().because(refusal.to_string()))),
             Err(Stop::Fault(fault)) => return Err(fault),
+        }
+        if let Some(left) = storage_left(app, view, wanted)?.filter(|left| content.1 > left.bytes) {
+            return Ok(Err(over_quota(&left, content.1)));
         }
         // Offloaded content is sent again, which also repairs a damaged object.
         let is_offloaded = file
@@ -120,9 +140,23 @@ pub(super) async fn put(
         expect,
     };
     let begun = begin_at(&app, &*store, &wanted, &headers, from).await;
+    let left = app
+        .dependencies
+        .reader
+        .read(|view| storage_left(&app, view, &wanted));
+    let mut received = from;
+    // A client need not announce the size.
+    let admit = |bytes: u64| {
+        received += bytes;
+        match &left {
+            Some(left) if received > left.bytes => Err(over_quota(left, received)),
+            Some(left) => app.failed_uploads.add(left, bytes),
+            None => Ok(()),
+        }
+    };
     let kept = match begun {
         Ok(UploadStart::There(digest, size)) => Ok((digest, size)),
-        Ok(UploadStart::Coming(upload)) => after_rest(receive(upload, body).await, &headers),
+        Ok(UploadStart::Coming(upload)) => after_rest(receive(upload, body, admit).await, &headers),
         Err(problem) => after_rest(Err((problem, Some(body))), &headers),
     };
     let (digest, size) = kept?;
@@ -136,6 +170,9 @@ pub(super) async fn put(
     };
     let digest = digest.to_string();
     let done = app.propose(call, Command::Files(command)).await?;
+    if let Some(left) = left {
+        app.failed_uploads.remove(&left.team, size);
+    }
     done.answer_with(&wire::Content { digest, size })
 }
 
@@ -166,7 +203,12 @@ async fn begin_at(
 /// Why an upload ended early, and the rest of its body, if anything may still come.
 pub(crate) type Failed = (Problem, Option<Body>);
 
-pub(crate) async fn receive(mut upload: Box<dyn Upload>, mut body: Body) -> Result<(Digest, u64), Failed> {
+/// `admit` is given the size of each piece before that is written.
+pub(crate) async fn receive(
+    mut upload: Box<dyn Upload>,
+    mut body: Body,
+    mut admit: impl FnMut(u64) -> Result<(), Problem>,
+) -> Result<(Digest, u64), Failed> {
     let broken = |why: &str| {
         (
             BODY_INVALID.because(format!("the upload was interrupted: {why}")),
@@ -178,9 +220,11 @@ pub(crate) async fn receive(mut upload: Box<dyn Upload>, mut body: Body) -> Resu
         let frame = frame.map_err(|_| broken(&format!("no data received for {SILENCE_MAX:?}")))?;
         let Some(frame) = frame else { break };
         let frame = frame.map_err(|error| broken(&error.to_string()))?;
-        if let Ok(bytes) = frame.into_data()
-            && let Err(error) = upload.write(bytes).await
-        {
+        let Ok(bytes) = frame.into_data() else { continue };
+        if let Err(problem) = admit(bytes.len() as u64) {
+            return Err((problem, Some(body)));
+        }
+        if let Err(error) = upload.write(bytes).await {
             return Err((error.into(), Some(body)));
         }
     }

@@ -10,6 +10,7 @@
 use crate::areas::{shows, visible};
 use crate::server::app::App;
 use crate::server::problem::{self, COMPACTED, HEADER_INVALID, Problem};
+use crate::server::streams::StreamPermit;
 use axum::body::Body;
 use axum::response::Response;
 use bytes::Bytes;
@@ -25,7 +26,6 @@ use std::convert::Infallible;
 use std::fmt::Write;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// The revisions that are read, and looked at, before a chunk is sent.
 const CHUNK_RECORDS: usize = 64;
@@ -70,7 +70,7 @@ struct Following<L> {
     /// Whether the end of the journal was reached, so that the next step waits.
     caught_up: bool,
     ended: bool,
-    _permit: OwnedSemaphorePermit,
+    _permit: StreamPermit,
 }
 
 /// Answers with the journal after the position that the request names, or from now on.

@@ -58,7 +58,7 @@ fn line(view: &dyn View, revision: Revision, record: &Record, event: &Event) -> 
         "objects": Vec::from_iter(subjects.iter().take(OBJECTS_MAX).map(ToString::to_string)),
     });
     // Some kinds of event and of object are named only by these fields.
-    for field in ["change", "name", "id", "node"] {
+    for field in ["action", "granted_at", "change", "name", "id", "node"] {
         if shown[field].is_string() || shown[field].is_number() {
             text[field] = shown[field].clone();
         }

@@ -19,7 +19,7 @@ use onward_statemachine::deployments::instances::{self, Step};
 use onward_statemachine::teams::{self, Owned};
 use onward_statemachine::{Command, Fault, Outcome, View, files};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// Merges the apps of a manifest into their declarations, as a push does with `onward.yaml`. A pushed group
@@ -52,10 +52,8 @@ async fn merged(
             })
             .await?
             .value;
-        if let Some((declared, former)) = &dropped
-            && stored
-                .as_ref()
-                .is_none_or(|row| row.spec.auth.is_empty() && !declared.lists(&row.spec))
+        if let Some((known, former)) = &dropped
+            && !known.contains(&name)
             && !file.contains_key("auth")
             && file.get("protocol").is_some_and(|protocol| protocol == "http")
         {
@@ -96,20 +94,33 @@ async fn merged(
     Ok((group, seen))
 }
 
-/// The group's declaration, and a service with sign-in rules that `objects` lack. It may have been renamed, and its data stays with
-/// the group.
+/// The services that a group has had, and one with sign-in rules that `objects` lack. It may have been renamed, and its data stays
+/// with the group, also after `onward compose down`.
 async fn dropped_with_auth(
     app: &App,
     group: &Name,
     objects: &[Value],
-) -> Result<Option<(apps::Spec, Name)>, Problem> {
+) -> Result<Option<(BTreeSet<Name>, Name)>, Problem> {
     let found = app.read(Fresh::default(), |view| {
-        let row = apps::get(view, group)?.filter(|_| view.may_read(Kind::App, group.0.as_bytes()));
-        let Some(row) = row else { return Ok(None) };
-        let dropped = Member::all(view, group)?.into_iter().find(|member| {
-            !member.row.spec.auth.is_empty() && objects.iter().all(|object| object["name"] != member.app.0)
-        });
-        Ok(dropped.map(|member| (row.spec, member.app)))
+        if !view.may_read(Kind::App, group.0.as_bytes()) {
+            return Ok(None);
+        }
+        let row = apps::get(view, group)?;
+        let mut have_rules = match row {
+            Some(_) => BTreeMap::new(),
+            None => apps::deleted_services(view, group)?,
+        };
+        for Member { app, row: own, .. } in Member::all(view, group)? {
+            let has_rules = !own.spec.auth.is_empty();
+            if has_rules || row.as_ref().is_some_and(|row| row.spec.lists(&own.spec)) {
+                have_rules.insert(app, has_rules);
+            }
+        }
+        let is_dropped = |app: &Name| objects.iter().all(|object| object["name"] != app.0);
+        let dropped = have_rules
+            .iter()
+            .find(|(app, has_rules)| **has_rules && is_dropped(app));
+        Ok(dropped.map(|(app, _)| (have_rules.keys().cloned().collect(), app.clone())))
     });
     Ok(found.await?.value)
 }

@@ -17,7 +17,7 @@ use crate::wire::Invalid;
 use crate::wire::manifest::{Action, Declaration, Difference, KINDS, Plan, Step};
 use onward_access::AuthorizedView;
 pub(crate) use onward_node::tried;
-
+use onward_statemachine::deployments::apps;
 use onward_statemachine::{Command, Fault, Outcome, Revision, Txn, View};
 pub(crate) use routes::routes;
 use serde_json::Value;
@@ -86,6 +86,8 @@ pub(crate) struct Manifest {
     wanted: Vec<Desired>,
     /// The objects that a caller must be allowed to read to compare the manifest with the current state.
     places: Vec<(access::Kind, Vec<u8>)>,
+    /// The apps that keep their sign-in rules.
+    without_auth: BTreeSet<String>,
 }
 
 impl Manifest {
@@ -113,6 +115,22 @@ impl Manifest {
         Ok(Manifest {
             wanted: declared.into_iter().map(|(_, wanted)| wanted).collect(),
             places,
+            without_auth: BTreeSet::new(),
+        })
+    }
+
+    /// As [`Manifest::read`], for a manifest that a person wrote. Only `auth: {}` makes an app public.
+    fn read_keeping_auth(objects: Vec<Value>) -> Result<Self, Invalid> {
+        let apps = objects
+            .iter()
+            .filter(|it| it["kind"] == "app" && it["spec"]["auth"].is_null());
+        let without_auth = apps
+            .filter_map(|it| it["name"].as_str())
+            .map(str::to_owned)
+            .collect();
+        Ok(Manifest {
+            without_auth,
+            ..Manifest::read(objects)?
         })
     }
 
@@ -211,7 +229,14 @@ pub(crate) fn draft(
     let mut modified = Revision(0);
     let mut changes = Vec::new();
     for wanted in &manifest.wanted {
-        let compared = wanted.clone().compared(view)?;
+        let mut wanted = wanted.clone();
+        if let Desired::App((name, spec)) = &mut wanted
+            && manifest.without_auth.contains(&name.0)
+            && let Some(row) = apps::get(view, name)?
+        {
+            spec.auth = row.spec.auth;
+        }
+        let compared = wanted.compared(view)?;
         modified = modified.max(compared.modified);
         let step = step(&compared);
 

@@ -51,7 +51,7 @@ async fn plan(
     LargeJson(mut manifest): LargeJson<wire::Manifest>,
 ) -> Answer {
     let secrets = prepare(&app, &mut manifest.objects).await?;
-    let objects = Manifest::read(manifest.objects)?;
+    let objects = Manifest::read_keeping_auth(manifest.objects)?;
     let try_template = app.dependencies.try_boot_template;
     let seen = app
         .read(read.fresh, |view| {
@@ -86,7 +86,7 @@ async fn plan(
 
 async fn apply(app: App, call: Call, LargeJson(mut manifest): LargeJson<wire::Manifest>) -> Answer {
     let secrets = prepare(&app, &mut manifest.objects).await?;
-    let objects = Manifest::read(manifest.objects)?;
+    let objects = Manifest::read_keeping_auth(manifest.objects)?;
     let seen = app.read(Fresh::default(), |view| draft(view, &objects)).await?;
     let mut seen = shown(&app, seen)?;
     seen.value.add_secrets(secrets);

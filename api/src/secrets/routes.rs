@@ -6,12 +6,13 @@ use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
 use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
-use crate::server::params::List;
-use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_UNREADABLE};
-use crate::server::request::{BytesOr, Call, Fresh, Params, Path};
+use crate::server::params::{List, query};
+use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_OF_TEAM, SECRET_UNREADABLE};
+use crate::server::request::{BytesOr, Call, Fresh, OptionalParams, Params, Path};
 use crate::wire::secrets::{Revealed, Rotated, Secret, Value};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::secrets::{self, Command, Refusal};
+use onward_statemachine::teams::{self, Object, Owned};
 use onward_statemachine::{Actor, Command as AnyCommand, View};
 use std::time::{Duration, Instant};
 
@@ -22,6 +23,13 @@ const TRIES_MAX: usize = 20;
 const FIRST_KEY_TIMEOUT: Duration = Duration::from_secs(10);
 const FIRST_KEY_PAUSE: Duration = Duration::from_millis(100);
 
+query! {
+    Whose {
+        /// The team that owns the secret. Required if the caller is not a member of that team.
+        team: Option<String>,
+    }
+}
+
 endpoints! {
     tag "access";
 
@@ -31,7 +39,7 @@ endpoints! {
 
     /// Create or update a secret
     SECRET_PUT => put,
-        Named(Write, Secret), writes, body<Value>, body_bytes, done;
+        Named(Write, Secret), writes, query<Whose>, body<Value>, body_bytes, done;
 
     /// Retrieve a secret's value, and record the request in the event log
     SECRET_REVEAL => reveal,
@@ -143,7 +151,39 @@ pub(crate) async fn keep(app: &App, name: &str, value: Vec<u8>) -> Result<(), Pr
     propose(&app.clone().trusted(), call, keep).await.map(drop)
 }
 
-async fn put(app: App, Path(name): Path<String>, call: Call, body: BytesOr<Value>) -> Answer {
+/// An operator who chooses a name for a secret of the site must not give its value to a team that has this name.
+async fn check_team(app: &App, name: &str, named: Option<&str>) -> Result<(), Problem> {
+    let found = app.read(Fresh::default(), |view| {
+        let owner = teams::owner(view, &Object::new(Owned::Secret, name))?.team;
+        let own = view.grants().teams_with_names();
+        let is_meant = match named {
+            Some(team) => {
+                team == owner || (own.contains(team) && view.may_claim(Kind::Secret, name.as_bytes())?)
+            }
+            None => owner == teams::DEFAULT || own.contains(&owner) || !teams::exists(view, &owner)?,
+        };
+        Ok((!is_meant).then_some(owner))
+    });
+    match (found.await?.value, named) {
+        (None, _) => Ok(()),
+        (Some(_), Some(team)) => Err(SECRET_OF_TEAM.because(format!(
+            "secret `{name}` does not belong to team `{team}`; see `onward team get {team}`"
+        ))),
+        (Some(owner), None) => Err(SECRET_OF_TEAM.because(format!(
+            "secret `{name}` belongs to team `{owner}`, whose apps can read it; choose another name, or pass `--team {owner}` \
+             (`team={owner}`) to replace the team's value"
+        ))),
+    }
+}
+
+async fn put(
+    app: App,
+    Path(name): Path<String>,
+    call: Call,
+    OptionalParams(Whose { team }): OptionalParams<Whose>,
+    body: BytesOr<Value>,
+) -> Answer {
+    check_team(&app, &name, team.as_deref()).await?;
     let value = match body {
         BytesOr::Bytes(bytes) => bytes.into(),
         BytesOr::Json(value) => value.into_bytes()?,

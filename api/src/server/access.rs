@@ -1,12 +1,13 @@
 //! Access control of routes. A request is authenticated and authorized before its body is read.
 
 use crate::server::app::{App, Dependencies};
+use crate::server::cut_off;
 use crate::server::members::MEMBER;
 use crate::server::names::stored_name;
 use crate::server::problem::{
     CERTIFICATE_FOREIGN, NOT_SIGNED_IN, PATH_INVALID, Problem, SESSION_ENDED, TOKEN_UNKNOWN,
 };
-use crate::server::request::{NamePrefix, Peer};
+use crate::server::request::{NamePrefix, Peer, actor_of};
 use crate::server::sessions::{Claim, is_session};
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
@@ -15,11 +16,14 @@ use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
 use onward_access::{Caller, ClientCertificate, Name, Need, Session, hash};
 use onward_servers_registry::passwords;
+use onward_statemachine::access::{
+    Action, DataAccess, INVENTORY_FEATURE_LEVEL, Refusal, is_revoked_since, token_of,
+};
 pub(crate) use onward_statemachine::access::{Kind, Verb};
-use onward_statemachine::access::{Refusal, is_revoked_since, token_of};
 use onward_statemachine::deployments::agents::kubernetes;
 use onward_statemachine::objects::Oid;
 use onward_statemachine::teams::Owned;
+use onward_statemachine::{Actor, system};
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
 use std::sync::atomic::AtomicU64;
@@ -37,6 +41,9 @@ const REGISTRY: &str = "/v2/";
 
 /// The WebSocket subprotocol that a browser offers beside `bearer.TOKEN`, since it can set no header.
 pub(crate) const SUBPROTOCOL: &str = "onward";
+
+/// Longer than any valid name.
+const AUDITED_NAME_BYTES_MAX: usize = 255;
 
 /// The least time between two log messages about refused sign-ins.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);
@@ -155,6 +162,8 @@ pub(crate) struct Gate {
     app: App,
     template: &'static str,
     allow: Allow,
+    is_confidential: bool,
+    audited: Option<Action>,
 }
 
 /// The credentials of a request.
@@ -169,7 +178,17 @@ enum Proof {
 
 impl Gate {
     pub(crate) fn new(app: App, template: &'static str, allow: Allow) -> Self {
-        Gate { app, template, allow }
+        Gate {
+            app,
+            template,
+            allow,
+            is_confidential: cut_off::is_confidential(template, allow),
+            audited: None,
+        }
+    }
+
+    pub(crate) fn auditing(self, audited: Option<Action>) -> Self {
+        Gate { audited, ..self }
     }
 
     fn accepts_basic(&self) -> bool {
@@ -198,7 +217,10 @@ impl Gate {
 
     /// Authenticates and authorizes the caller; from then on the request is made in their name.
     pub(crate) async fn admit(&self, request: &mut Request) -> Result<(), Problem> {
-        let caller = match proof(request, self.accepts_basic())? {
+        let proof = proof(request, self.accepts_basic())?;
+        // The member that relays a request has recorded it.
+        let audited = self.audited.filter(|_| !matches!(proof, Proof::Member(_)));
+        let caller = match proof {
             Proof::Local => Caller::Trusted,
             Proof::Secret(secret) if self.is_pull_password(&secret, request.uri().path()) => Caller::Trusted,
             Proof::Secret(secret) => {
@@ -229,8 +251,47 @@ impl Gate {
         if let Some(peer) = request.extensions().get::<Peer>() {
             peer.signs_in();
         }
+        if self.is_confidential {
+            cut_off::check(&self.app, &session)?;
+        }
+        if let Some(action) = audited {
+            let (actor, access) = (actor_of(request, &session), self.access(action, request.uri()));
+            self.audit(actor, access).await?;
+        }
         request.extensions_mut().insert(session);
         Ok(())
+    }
+
+    fn access(&self, action: Action, uri: &Uri) -> DataAccess {
+        let mut name = match self.allow {
+            Allow::Named(_, kind) => named(kind, self.template, uri.path()),
+            _ => Vec::new(),
+        };
+        name.truncate(AUDITED_NAME_BYTES_MAX);
+        let is_new = uri
+            .query()
+            .unwrap_or_default()
+            .split('&')
+            .any(|pair| pair == "new=true");
+        DataAccess {
+            action: if action == Action::Exec && is_new {
+                Action::Run
+            } else {
+                action
+            },
+            object: String::from_utf8_lossy(&name).into_owned(),
+            granted_at: None,
+        }
+    }
+
+    async fn audit(&self, actor: Actor, access: DataAccess) -> Result<(), Problem> {
+        let Dependencies { auditor, reader, .. } = &self.app.dependencies;
+        match auditor {
+            Some(auditor) if reader.read(system::gate).feature_level >= INVENTORY_FEATURE_LEVEL => {
+                auditor.record(actor, access).await
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Makes a request that names an object of the caller's team refer to its stored name.

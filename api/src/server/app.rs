@@ -3,6 +3,7 @@
 use crate::server::access;
 use crate::server::answer::{Done, ReadResult};
 use crate::server::census::SharedCensus;
+use crate::server::failed_uploads::FailedUploads;
 use crate::server::lookup::Questions;
 use crate::server::members::Members;
 use crate::server::metrics::Metrics;
@@ -10,6 +11,7 @@ use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
 use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
+use crate::server::streams::{StreamPermit, Streams};
 
 use crate::wire::inventory::{Inventory, InventoryFile};
 use crate::wire::latest;
@@ -31,7 +33,7 @@ use onward_statemachine::{
 };
 use std::convert::Infallible;
 use std::sync::Arc;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 /// The document of a machine, or why there is none.
@@ -88,6 +90,8 @@ pub struct Dependencies {
     pub log_drains: Option<Arc<dyn onward_node::log_drains::LogDrains>>,
     pub alarms_seen: onward_node::FirstSeen,
     pub census: SharedCensus,
+    /// Records access to data.
+    pub auditor: Option<Arc<super::audit::Auditor>>,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,
     /// The certificates for HTTPS, with the keys that seal them.
@@ -160,6 +164,7 @@ impl Dependencies {
             log_drains: None,
             alarms_seen: onward_node::FirstSeen::default(),
             census: SharedCensus::default(),
+            auditor: None,
             repositories: None,
             https: None,
             files: None,
@@ -204,6 +209,8 @@ pub struct Limits {
     pub progress_ms: u64,
     /// How long ago a ready node last heard from its leader at most, in ms.
     pub ready_age_ms: u64,
+    /// How long a node that is cut off from the majority still gives confidential data to tokens, in ms.
+    pub cut_off_ms: u64,
 }
 
 impl Default for Limits {
@@ -218,6 +225,7 @@ impl Default for Limits {
             streams: 4096,
             progress_ms: 2_000,
             ready_age_ms: 5_000,
+            cut_off_ms: 60_000,
         }
     }
 }
@@ -268,10 +276,10 @@ pub(crate) struct Inner {
     pub(crate) members: Members,
     pub(crate) questions: Questions,
     pub(crate) tickets: Tickets,
-
+    pub(crate) failed_uploads: FailedUploads,
     pub(crate) git: onward_servers_git::Server,
     rules: Rules,
-    streams: Arc<Semaphore>,
+    streams: Streams,
     scans: Arc<Semaphore>,
 }
 
@@ -306,7 +314,7 @@ fn authority(parts: &Parts) -> Option<&str> {
 
 impl App {
     pub(crate) fn new(dependencies: Dependencies, metrics: Metrics, rules: Rules) -> Self {
-        let streams = Arc::new(Semaphore::new(dependencies.limits.streams));
+        let streams = Streams::new(dependencies.limits.streams);
         let receiving = Receiving::new(dependencies.limits.receiving_bytes);
         let git = onward_servers_git::Server::new(dependencies.repositories.clone());
         let members = Members::new(dependencies.keys.clone());
@@ -320,7 +328,7 @@ impl App {
                 members,
                 questions: Questions::default(),
                 tickets: Tickets::default(),
-
+                failed_uploads: FailedUploads::default(),
                 git,
                 rules,
                 streams,
@@ -477,12 +485,8 @@ impl App {
         })
     }
 
-    /// The right to keep one stream open.
-    pub(crate) fn stream_permit(&self) -> Result<OwnedSemaphorePermit, Problem> {
-        let limit = self.dependencies.limits.streams;
-        Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
-            problem::STREAMS_EXHAUSTED.because(format!("too many open streams (maximum {limit})"))
-        })
+    pub(crate) fn stream_permit(&self) -> Result<StreamPermit, Problem> {
+        self.streams.permit(self.session.party())
     }
 }
 

@@ -259,6 +259,10 @@ edge_codes! {
     NOT_VOUCHED = 503 "not_vouched";
     /// The past state is still being rebuilt, or the server lacks the disk space for it.
     HISTORY_NOT_READY = 503 "history_not_ready";
+    /// The server has been cut off from the cluster for too long to accept a token for this request.
+    SERVER_CUT_OFF = 503 "server_cut_off";
+    /// The secret belongs to a team, and the request did not name that team.
+    SECRET_OF_TEAM = 409 "secret_of_team";
     /// The server is not ready to handle the request.
     NOT_READY = 503 "not_ready";
     /// The server is shutting down.

@@ -1,8 +1,8 @@
 //! Reads request bodies into memory, within limits on size and time.
 //!
 //! Each route limits its body, but all bodies together would still exceed a node's memory, so they share one budget.
-//! Received bytes count, not announced ones. One token can use half of the budget and all unauthenticated clients
-//! together an eighth, so that neither can block the others.
+//! Received bytes count, not announced ones. One token can use half of the budget, one team a quarter, and all
+//! unauthenticated clients together an eighth, so that none of them can block the others.
 
 use crate::server::app::{App, Limits};
 use crate::server::problem::{BODY_INVALID, BODY_TIMEOUT, BODY_TOO_LARGE, OVERLOADED, Problem};
@@ -11,7 +11,7 @@ use axum::body::{Body, HttpBody};
 use bytes::{Bytes, BytesMut};
 use http::{HeaderMap, header};
 use http_body_util::BodyExt;
-use onward_access::{Caller, Session};
+use onward_access::{Caller, Party, Session};
 use onward_node::{Metric, Reading};
 use std::collections::HashMap;
 use std::sync::atomic::Ordering::Relaxed;
@@ -31,6 +31,7 @@ const DISCARD_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) enum Sender {
     Unauthenticated,
     Token(String),
+    Team(String),
     /// The local socket, a member, or any client of a cluster that does not require access.
     Trusted,
 }
@@ -38,10 +39,11 @@ pub(crate) enum Sender {
 impl Sender {
     /// The sender of a request, from the session that the route's access check gave it.
     pub(crate) fn of(session: Option<&Session>) -> Self {
-        match session.map(Session::caller) {
-            Some(Caller::Anybody) => Sender::Unauthenticated,
-            Some(Caller::Token(name)) => Sender::Token(name.clone()),
-            Some(Caller::Trusted) | None => Sender::Trusted,
+        match session.map(|it| (it.caller(), it.party())) {
+            Some((Caller::Anybody, _)) => Sender::Unauthenticated,
+            Some((_, Party::Team(team))) => Sender::Team(team),
+            Some((Caller::Token(name), _)) => Sender::Token(name.clone()),
+            Some((Caller::Trusted, _)) | None => Sender::Trusted,
         }
     }
 
@@ -138,6 +140,7 @@ impl Reservation<'_> {
         let (from, max) = match self.sender {
             Sender::Unauthenticated => ("unauthenticated clients", self.of.max / 8),
             Sender::Token(_) => ("your token", self.of.max / 2),
+            Sender::Team(_) => ("your team", self.of.max / 4),
             Sender::Trusted => return Ok(()),
         };
         self.share_bytes += bytes;

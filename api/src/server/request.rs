@@ -381,6 +381,13 @@ impl Call {
     }
 }
 
+/// The actor of a request that has not reached its handler.
+pub(super) fn actor_of(request: &Request, session: &Session) -> Actor {
+    let claimed = text(request.headers(), &ACTOR).unwrap_or_default().map(str::trim);
+    let peer = request.extensions().get::<Peer>().map(Peer::actor);
+    author(Some(session.caller()), peer, claimed.filter(|it| !it.is_empty()))
+}
+
 /// The prefixes of actor names that servers assign, including their own.
 const GIVEN: [&str; 9] = [
     "token:", "http:", "local:", "node:", "applier:", "raft:", "dns:", "zeo:", "restore:",

@@ -14,6 +14,7 @@ use axum::response::Response;
 use axum::routing::{MethodFilter, MethodRouter, on};
 use http::Method;
 use onward_api_client::endpoints::Endpoint;
+use onward_statemachine::access::Action;
 use serde_json::{Value, json};
 use std::convert::Infallible;
 use std::future::Future;
@@ -40,6 +41,7 @@ pub(crate) struct Operation {
     id: &'static str,
     about: &'static str,
     allow: Allow,
+    audited: Option<Action>,
     params: Vec<Param>,
     headers: Vec<(&'static str, &'static str)>,
     bodies: Vec<(&'static str, Value)>,
@@ -62,6 +64,7 @@ impl Operation {
             id,
             about,
             allow,
+            audited: None,
             params: Vec::new(),
             headers: Vec::new(),
             bodies: Vec::new(),
@@ -72,6 +75,12 @@ impl Operation {
 
     pub(crate) fn query<Q: Query>(mut self) -> Self {
         self.params = Q::documented();
+        self
+    }
+
+    /// The route gives access to data, which the event log records first.
+    pub(crate) fn audited(mut self, action: Action) -> Self {
+        self.audited = Some(action);
         self
     }
 
@@ -286,7 +295,7 @@ impl Handler<(), App> for ErasedHandler {
 
 /// Routes with their descriptions.
 pub(crate) struct Routes {
-    handlers: Vec<(&'static str, MethodRouter<App>, Arc<RouteStats>, Allow)>,
+    handlers: Vec<MethodRouter<App>>,
     pub(crate) stats: Vec<Arc<RouteStats>>,
     operations: Vec<(&'static str, &'static str, Operation)>,
 }
@@ -323,20 +332,22 @@ impl Routes {
             ),
         };
         let stats = Arc::new(RouteStats::new(method, path));
-        self.stats.push(Arc::clone(&stats));
-        self.handlers
-            .push((path, on(filter, handler), stats, operation.allow));
+        self.stats.push(stats);
+        self.handlers.push(on(filter, handler));
         self.operations.push((method, path, operation));
     }
 
     /// The router, with access checks and metrics.
     pub(crate) fn into_router(self, app: &App) -> Router<App> {
-        let handlers = self.handlers.into_iter();
-        handlers.fold(Router::new(), |router, (path, handler, stats, allow)| {
-            let gate = Gate::new(app.clone(), path, allow);
-            // `route_layer`, so that an answer to another method is not counted as this one's.
-            router.route(path, handler.route_layer(Enter { stats, gate }))
-        })
+        let routes = self.handlers.into_iter().zip(self.stats).zip(self.operations);
+        routes.fold(
+            Router::new(),
+            |router, ((handler, stats), (_, path, operation))| {
+                let gate = Gate::new(app.clone(), path, operation.allow).auditing(operation.audited);
+                // `route_layer`, so that an answer to another method is not counted as this one's.
+                router.route(path, handler.route_layer(Enter { stats, gate }))
+            },
+        )
     }
 
     /// The OpenAPI document.

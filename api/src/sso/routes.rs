@@ -213,10 +213,21 @@ async fn sign_in(app: App, config: &SsoConfig, person: &Person, hash: Hash) -> R
             command_id: None,
             actor: Actor::new("node:sso"),
         };
-        app.clone()
-            .trusted()
-            .propose(call, AnyCommand::Access(command))
-            .await?;
+        let (node, sign_in) = (app.clone().trusted(), AnyCommand::Access(command));
+        let has_owners =
+            reader.read(onward_statemachine::system::gate).feature_level >= access::INVENTORY_FEATURE_LEVEL;
+        let address = person
+            .verified_email
+            .as_deref()
+            .filter(|_| has_role && has_owners);
+        match address.and_then(|address| access::parse_person(address).ok()) {
+            Some(person) => {
+                let name = name.clone();
+                let assign = AnyCommand::Access(Command::AssignPerson { name, person });
+                node.propose_together(call, vec![sign_in, assign]).await?
+            }
+            None => node.propose(call, sign_in).await?,
+        };
     }
     if has_role {
         Ok(name)

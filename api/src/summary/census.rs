@@ -150,6 +150,7 @@ impl Census {
         alarms.add(count_zones(view, now, &mut summary.zones)?);
         alarms.add(derived_keys::dns_alarms(view)?);
         alarms.add(derived_keys::tang_alarm(view)?);
+        alarms.add(crate::access::inventory::alarm(view)?);
         alarms.add(count_services(view, &mut summary.services)?);
         alarms.add(count_space(view, &mut summary)?);
         alarms.add(count_settings(view, &mut summary)?);

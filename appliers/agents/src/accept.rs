@@ -150,11 +150,9 @@ impl Acceptor {
             loop {
                 let site = read_site(&self.context, &self.keys, &config);
                 // This server's ingress trusts the same key as those of the agents.
-                self.deployments.host.ingress.trust(site.visitors.clone());
-                self.deployments
-                    .host
-                    .team_policy
-                    .set(reader.read(crate::site::team_policy));
+                let (host, policy) = (&self.deployments.host, reader.read(crate::site::team_policy));
+                host.ingress.trust(site.visitors.clone(), &policy.signed_out);
+                host.team_policy.set(policy);
                 if site != *self.site.get() {
                     self.site.set(site);
                     self.changes.send_replace(());

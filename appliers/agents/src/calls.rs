@@ -8,21 +8,21 @@ use onward_access::Leaf;
 use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
 use onward_agent_protocol::tls::Fingerprint;
 use onward_agent_protocol::{LoginKind, Request, State, Update};
-use onward_node::log_drains::Targets;
+use onward_node::log_drains::{DrainCounts, Targets};
 use onward_node::{CallError, Stream, Unsealed, UploadHeader};
 use onward_runner::{Assignment, DataTask, Link, Receipt, Report};
 use onward_runner_builds::registry_url;
 use onward_runner_git::{Login, MirrorContents};
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
 use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
 use onward_statemachine::upgrades::Order;
+use onward_statemachine::{Revision, log_drains};
 use onward_upgrade::{Link as _, ServerLink, digest_of};
 use onward_upgrade_release::Manifest;
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -76,6 +76,8 @@ impl Calls {
             .agents
             .get(&self.session.node)
             .filter(|agent| agent.key == self.key)?;
+        self.session
+            .note_teams(assignment.apps.keys().map(|app| assignment.team_name(app)));
         if agent.is_outdated() {
             strip_specs(&mut assignment);
         }
@@ -180,7 +182,7 @@ impl Calls {
             } => respond(stream, link.data_records(apps, is_linearizable).await).await,
             Request::TaskFiles(app) => respond(stream, self.task_files(app).await).await,
             Request::LogDrains(mut counts) => {
-                let targets = Targets::read(&self.acceptor.context);
+                let targets = self.log_drains(&counts);
                 counts.retain(|name, _| targets.items.iter().any(|it| it.drain.spec.name == *name));
                 self.session.log_drains.set(counts);
                 respond(stream, Ok(targets)).await
@@ -271,19 +273,54 @@ impl Calls {
         reader: &str,
     ) -> Result<BTreeMap<String, Unsealed>, CallError> {
         let permissions = self.confirmed_permissions().await?;
-        let mut allowed = permissions.secrets();
+        let mut site_keys = BTreeSet::new();
         for source in permissions.sources() {
             if let Source::Repository { url, .. } = source {
-                allowed.extend(self.acceptor.deployments.host.git.ssh_secret(url));
+                site_keys.extend(self.acceptor.deployments.host.git.ssh_secret(url));
             }
         }
+        let mut apps = permissions.secrets();
         for name in &names {
-            self.require(
-                allowed.contains(name),
-                format_args!("secret `{}`", name.escape_debug()),
-            )?;
+            if !site_keys.contains(name) {
+                apps.retain(|_, secrets| secrets.contains(name));
+            }
+            self.require(!apps.is_empty(), format_args!("secret `{}`", name.escape_debug()))?;
         }
-        self.link.secrets(names, self.reader(reader)).await
+        // The request names no app. Two that refer to the same secrets may belong to different teams.
+        let mut values = Ok(BTreeMap::new());
+        for app in apps.into_keys() {
+            values = self
+                .link
+                .secrets(app.clone(), names.clone(), self.reader(reader))
+                .await;
+            if !matches!(values, Err(CallError::Permanent(_))) {
+                break;
+            }
+        }
+        values
+    }
+
+    /// The drains of the site, and those of the teams that have had logs on the agent.
+    fn log_drains(&self, counts: &DrainCounts) -> Targets {
+        let is_ingress = self.state().is_some_and(|state| state.roles.ingress);
+        let mut targets = Targets::read(&self.acceptor.context);
+        targets.items.retain_mut(|target| {
+            let spec = &target.drain.spec;
+            let has_logs = spec
+                .team
+                .as_ref()
+                .is_none_or(|team| self.session.has_served(team));
+            if has_logs
+                || spec.secret.is_none()
+                || (is_ingress && spec.has_source(log_drains::Source::Access))
+            {
+                return true;
+            }
+            // An agent deletes the buffer of a drain that it is not given.
+            target.secret = Err("the agent no longer runs an app of the drain's team".to_owned());
+            counts.get(&spec.name).is_some_and(|it| it.buffered > 0)
+        });
+        targets
     }
 
     async fn addon_variables(

@@ -7,7 +7,7 @@ use onward_statemachine::deployments::apps::{Env, EnvValue, Name, Source, Spec};
 use onward_statemachine::deployments::data::REPORTED_MAX;
 use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use uuid::Uuid;
 
 /// Hides the data directories that an agent may not claim. A claim pins an app to the agent, and so gives it the app's secrets.
@@ -110,35 +110,26 @@ impl Permissions {
         })
     }
 
-    /// The secrets in the environments of what the agent runs or builds.
-    pub(crate) fn secrets(&self) -> BTreeSet<String> {
-        let mut names = BTreeSet::new();
-        for app in self.assignment.apps.values().filter(|app| app.runs_here()) {
+    /// The secrets in the environments of what the agent runs or builds, by app.
+    pub(crate) fn secrets(&self) -> BTreeMap<&Name, BTreeSet<String>> {
+        let mut all: BTreeMap<&Name, BTreeSet<String>> = BTreeMap::new();
+        for (name, app) in self.assignment.apps.iter().filter(|(_, app)| app.runs_here()) {
             let released = app.releases.values().map(|it| &it.release.spec);
-            names.extend(
-                released
-                    .chain(deployed(app))
-                    .flat_map(Spec::runtime_secrets)
-                    .map(str::to_owned),
-            );
+            let secrets = released.chain(deployed(app)).flat_map(Spec::runtime_secrets);
+            all.entry(name).or_default().extend(secrets.map(str::to_owned));
         }
-        names.extend(
-            self.one_off
-                .iter()
-                .flat_map(|(_, it)| it.release.spec.runtime_secrets())
-                .map(str::to_owned),
-        );
-        for (_, spec) in self.builds() {
+        for (name, it) in &self.one_off {
+            let secrets = it.release.spec.runtime_secrets();
+            all.entry(name).or_default().extend(secrets.map(str::to_owned));
+        }
+        for (name, spec) in self.builds() {
+            let names = all.entry(name).or_default();
             names.extend(secrets_in(&spec.build_env));
             names.extend(spec.login_secret.clone());
-            names.extend(
-                spec.lineage
-                    .taken
-                    .iter()
-                    .flat_map(|taken| secrets_in(&taken.inputs.env)),
-            );
+            let taken = spec.lineage.taken.iter();
+            names.extend(taken.flat_map(|taken| secrets_in(&taken.inputs.env)));
         }
-        names
+        all
     }
 
     pub(crate) fn takes_backup(&self) -> bool {
@@ -305,17 +296,18 @@ mod tests {
         }
     }
 
+    fn secrets(permissions: &Permissions) -> Vec<String> {
+        permissions.secrets().into_values().flatten().collect()
+    }
+
     #[test]
     fn an_agent_reads_only_the_secrets_of_its_work() {
         let mut permissions = permissions();
-        assert_eq!(Vec::from_iter(permissions.secrets()), ["here-run"]);
+        assert_eq!(secrets(&permissions), ["here-run"]);
         permissions.one_off.push((name("other"), release("other")));
-        assert_eq!(
-            Vec::from_iter(permissions.secrets()),
-            ["here-run", "other-build", "other-run"]
-        );
+        assert_eq!(secrets(&permissions), ["here-run", "other-build", "other-run"]);
         permissions.assignment.never_builds = true;
-        assert_eq!(Vec::from_iter(permissions.secrets()), ["here-run", "other-run"]);
+        assert_eq!(secrets(&permissions), ["here-run", "other-run"]);
         assert!(permissions.sources().is_empty());
     }
 

@@ -10,7 +10,7 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{NodeId, Revision};
 use serde::de::DeserializeOwned;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -45,6 +45,8 @@ struct Grants {
     releases: Vec<(Name, AssignedRelease, Instant)>,
     /// The files that it has uploaded, or whose digests this server has given it.
     files: BTreeMap<Digest, Instant>,
+    /// The teams whose apps it has had during this session.
+    teams: BTreeSet<String>,
 }
 
 impl Session {
@@ -77,6 +79,15 @@ impl Session {
                 .files
                 .extend(digests.into_iter().map(|digest| (digest, Instant::now())));
         });
+    }
+
+    pub(crate) fn note_teams<'a>(&self, teams: impl Iterator<Item = &'a str>) {
+        let teams = BTreeSet::from_iter(teams).into_iter().map(str::to_owned);
+        self.grants(|grants| grants.teams.extend(teams));
+    }
+
+    pub(crate) fn has_served(&self, team: &str) -> bool {
+        self.grants(|grants| grants.teams.contains(team))
     }
 
     pub(crate) fn has_file(&self, digest: Digest) -> bool {

@@ -102,6 +102,7 @@ pub(crate) fn team_policy(view: &dyn View) -> Result<TeamPolicy, Fault> {
     Ok(TeamPolicy {
         isolates_network: policy.isolates_network == Some(true),
         default_disk_mib: policy.disk_mib,
+        signed_out: access::signed_out_visitors(view)?,
         credential_teams: teams::credential_teams(view)?,
         disk_mib: terms
             .filter_map(|(team, terms)| Some((team, terms.disk_mib?)))

@@ -40,7 +40,8 @@ impl Link for Connection {
         Connection::now(self)
     }
 
-    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
+    /// The server knows which of the agent's apps refer to the secrets.
+    fn secrets(&self, _: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
         Box::pin(self.read(Request::Secrets { names, reader }))
     }
 

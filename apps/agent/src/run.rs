@@ -276,7 +276,6 @@ impl Agent {
             let state = self.connection.state.get();
             let site = &state.site;
             let mut alarms = Vec::new();
-            host.ingress.trust(site.visitors.clone());
             match self.settings(site) {
                 Ok((settings, teams)) => {
                     host.team_policy.set(teams);
@@ -285,6 +284,8 @@ impl Agent {
                 }
                 Err(error) => alarms.push(format!("{error:#}")),
             }
+            host.ingress
+                .trust(site.visitors.clone(), &host.team_policy.get().signed_out);
             let own = &self.config.ingress;
             let ports = [
                 (own.listen, site.ingress_port),

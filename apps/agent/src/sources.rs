@@ -99,7 +99,7 @@ impl Secrets for Connection {
         names: Vec<String>,
         reader: String,
     ) -> BoxFuture<'_, Result<BTreeMap<String, Unsealed>, CallError>> {
-        self.secrets(names, reader)
+        Box::pin(Connection::read(self, Request::Secrets { names, reader }))
     }
 
     fn own(&self, _: &str) -> Result<Unsealed, CallError> {

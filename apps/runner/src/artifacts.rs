@@ -3,7 +3,7 @@
 use crate::Settings;
 use crate::disk_guard::Writer;
 use crate::disk_space::DiskSpace;
-use crate::environment::Environment;
+use crate::environment::{Environment, Workload};
 use crate::failure::Failure;
 use crate::platform::Platform;
 use crate::scratch::Scratch;
@@ -140,7 +140,7 @@ impl Artifacts {
         let tree = self.make_tree(code, &source_inputs(inputs)).await?;
         let values = self
             .environment
-            .unsealed(&env, format!("build of app/{}", code.of))
+            .unsealed(code.app, &env, format!("build of app/{}", code.of))
             .await?;
         let (secrets, arguments) = values
             .into_iter()
@@ -172,12 +172,11 @@ impl Artifacts {
         if self.builds.has(inputs) {
             return Ok(self.builds.tree(inputs));
         }
-        if inputs.recipe != Recipe::Tree {
-            self.sources
-                .link
-                .assignment()
-                .check_may_run_uncontained(code.app)?;
-        }
+        let workload = match inputs.recipe {
+            Recipe::Tree => Workload::Files,
+            _ => Workload::Process,
+        };
+        let (mut env, user) = self.environment.of_build(code.app, workload).await?;
         let _ = self.disk_space.reclaim().await;
         // A node that has access to the source checks it out faster than it could copy it.
         if (inputs.recipe != Recipe::Tree || self.never_builds())
@@ -214,9 +213,12 @@ impl Artifacts {
                 });
             }
         };
-        let (mut env, user) = self.environment.of_build(app).await?;
         let reader = format!("build of app/{}", code.of);
-        env.extend(self.environment.unsealed(&self.build_env(inputs), reader).await?);
+        env.extend(
+            self.environment
+                .unsealed(app, &self.build_env(inputs), reader)
+                .await?,
+        );
         if let Recipe::Detected(plan) = &inputs.recipe {
             let directories = self.path(plan, &plan.runtimes).await?;
             let path = prepend_path(

@@ -1,6 +1,5 @@
 //! What one node is to run.
 
-use crate::failure::Failure;
 use crate::{AddonReadiness, StepId};
 use onward_runner_drivers::InstanceId;
 use onward_runner_host::team_users::Team;
@@ -161,17 +160,6 @@ impl Assignment {
     /// `None` for the team `default`.
     pub(crate) fn team(&self, app: &Name) -> Option<&Team> {
         self.catalog.get(app)?.isolation.as_ref()
-    }
-
-    /// Refuses to run an app's code outside of a container if its team is restricted to containers.
-    pub(crate) fn check_may_run_uncontained(&self, app: &Name) -> Result<(), Failure> {
-        match self.catalog.get(app) {
-            Some(entry) if entry.is_containers_only => Err(Failure::permanent(format!(
-                "team `{}` can build and run apps only in containers; use a Dockerfile or an image, on a node that has a container runtime",
-                entry.team
-            ))),
-            _ => Ok(()),
-        }
     }
 
     /// The group of a service on this node, or else the app itself.

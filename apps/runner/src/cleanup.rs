@@ -115,12 +115,12 @@ impl Cleanup {
         }
         let teams = team_numbers(&*self.link.confirmed_assignment().await?);
         self.remove_empty_data_directories(&teams);
+        self.git.keep_only(&retention.repositories, &teams).await;
         let directory = self.directory.clone();
         let remove =
             move || onward_runner_host::private_tmp::remove_others(&directory, |it| teams.contains(&it));
         // A failed removal is retried later.
         let _ = tokio::task::spawn_blocking(remove).await;
-        self.git.keep_only(&retention.repositories).await;
         self.disk_space.remove_builds(kept).await.map_err(|error| {
             CallError::Transient(format!("cannot remove unused images (will retry): {error}"))
         })?;

@@ -2,7 +2,7 @@
 
 use crate::assignment::CatalogEntry;
 use crate::disk_guard::stop_when;
-use crate::environment::Environment;
+use crate::environment::{Environment, Workload};
 use crate::failure::Failure;
 use crate::programs::Programs;
 use crate::{AssignedRelease, Link};
@@ -78,10 +78,12 @@ impl Commands {
                     Status::Running(_) => {
                         let assignment = self.environment.link.assignment();
                         let running = assignment.apps.get(&id.app).and_then(|app| app.release(release));
-                        if running.is_some_and(|it| !it.spec.is_contained() && it.spec.site.is_none()) {
-                            assignment.check_may_run_uncontained(&id.app)?;
-                        }
-                        let user = self.environment.app_user(&id.app).await?;
+                        let workload = match running {
+                            Some(it) if it.spec.site.is_some() => Workload::Files,
+                            Some(it) if it.spec.is_contained() => Workload::Container,
+                            _ => Workload::Process,
+                        };
+                        let user = self.environment.admit(&id.app, workload).await?;
                         (ExecTarget::Beside(id), user)
                     }
                     Status::Exited { reason } => {

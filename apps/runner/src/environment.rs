@@ -1,10 +1,14 @@
 //! The user and the environment variables of apps and builds.
+//!
+//! Drivers start nothing without a user, and [`Environment::admit`] is the only source of one with an app's private names. A
+//! team's policies are therefore applied there, whatever asked for the process.
 
 use crate::Link;
 use crate::disk_guard::Writers;
 use crate::failure::Failure;
 use crate::platform::Platform;
 use crate::private_names::{PrivateNames, name_of, variables_of};
+use crate::succession::Succession;
 use onward_node::Unsealed;
 use onward_runner_drivers::Program;
 use onward_runner_host::team_users::TeamUsers;
@@ -36,7 +40,20 @@ fn address_variables(app: &Name, address: Option<&String>, port: u16) -> [(Strin
     [(host_variable, host), (port_variable, port.to_string())]
 }
 
+/// What is about to start.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Workload {
+    /// The team's code, as a process of this machine.
+    Process,
+    Container,
+    /// No code of the team: the node unpacks a source, or serves a static site.
+    Files,
+    /// A backup or restore command beside a replica. The data must be saved even if the replica predates a policy.
+    DataCommand,
+}
+
 pub(crate) struct Environment {
+    pub(crate) succession: Arc<Succession>,
     pub(crate) link: Arc<dyn Link>,
     pub(crate) platform: Arc<dyn Platform>,
     pub(crate) users: Users,
@@ -52,6 +69,10 @@ impl Environment {
         if !self.platform.isolates_apps() {
             return Ok(User::own());
         }
+        let settled = self.succession.settle().await;
+        settled.map_err(|error| {
+            Failure::transient(format!("cannot remove the files of a former team: {error}"))
+        })?;
         let default = self.users.ready().await?;
         let assignment = self.link.assignment();
         // An app that was just deleted must not get the user of another team.
@@ -63,16 +84,30 @@ impl Environment {
         }
     }
 
-    /// The same user, with the private names.
-    pub(crate) async fn app_user(&self, app: &Name) -> Result<User, Failure> {
+    /// The user as whom a workload starts, unless the app's team may not run it. That user has the team's limits, its network
+    /// rules, its temporary directories and its private names.
+    pub(crate) async fn admit(&self, app: &Name, workload: Workload) -> Result<User, Failure> {
+        if let Some(entry) = self.link.assignment().catalog.get(app)
+            && entry.is_containers_only
+            && workload == Workload::Process
+        {
+            return Err(Failure::permanent(format!(
+                "team `{}` can build and run apps only in containers; use a Dockerfile or an image, on a node that has a container runtime",
+                entry.team
+            )));
+        }
         let user = self.user(app).await?;
         Ok(self.names.show_to(&self.link.assignment(), app, user).await)
     }
 
     /// The user of a build outside a container, and the addresses of the apps in `uses`. Those of all apps could change the
     /// results of existing builds.
-    pub(crate) async fn of_build(&self, app: &Name) -> Result<(BTreeMap<String, String>, User), Failure> {
-        let user = self.app_user(app).await?;
+    pub(crate) async fn of_build(
+        &self,
+        app: &Name,
+        workload: Workload,
+    ) -> Result<(BTreeMap<String, String>, User), Failure> {
+        let user = self.admit(app, workload).await?;
         let address = (!user.sees_names()).then(|| self.names.address.to_string());
         let assignment = self.link.assignment();
         let mut env = BTreeMap::new();
@@ -94,7 +129,12 @@ impl Environment {
         program: &Program,
         reader: String,
     ) -> Result<(BTreeMap<String, String>, User), Failure> {
-        let user = self.app_user(app).await?;
+        let workload = match (program, process) {
+            (Program::Image(_), _) => Workload::Container,
+            (Program::Site { .. }, Some(_)) => Workload::Files,
+            (Program::Site { .. }, None) | (Program::Tree { .. }, _) => Workload::Process,
+        };
+        let user = self.admit(app, workload).await?;
         let sees_names = user.sees_names() || matches!(program, Program::Image(_));
         let address = (!sees_names).then(|| self.names.address.to_string());
         let mut env = detected_defaults(spec, process);
@@ -119,13 +159,14 @@ impl Environment {
         if self.link.assignment().serves_addon(app) && self.platform.has_directories() {
             env.insert("ADDON_NODE_ARCHIVES".to_owned(), "yes".to_owned());
         }
-        env.extend(self.unsealed(&spec.env, reader).await?);
+        env.extend(self.unsealed(app, &spec.env, reader).await?);
         Ok((env, user))
     }
 
     /// An environment with the values of the secrets that it refers to. The log first records who gets them.
     pub(crate) async fn unsealed(
         &self,
+        app: &Name,
         env: &Env,
         reader: String,
     ) -> Result<BTreeMap<String, String>, Failure> {
@@ -139,7 +180,7 @@ impl Environment {
         } else {
             // Even a missing secret may be created before the next attempt.
             self.link
-                .secrets(Vec::from_iter(names), reader)
+                .secrets(app.clone(), Vec::from_iter(names), reader)
                 .await
                 .map_err(Failure::transient)?
         };

@@ -42,6 +42,7 @@ mod scratch;
 mod sources;
 mod steps;
 mod stop;
+mod succession;
 mod team_limits;
 mod team_policy;
 #[cfg(test)]

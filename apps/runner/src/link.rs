@@ -33,8 +33,9 @@ pub trait Link: Send + Sync + 'static {
     /// The cluster's clock, to which the times in an assignment refer.
     fn now(&self) -> Millis;
 
-    /// The values of secrets. The audit log first records that `reader` gets them.
-    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>>;
+    /// The values of secrets that an app refers to, if its team may have them. The audit log first records that `reader` gets
+    /// them.
+    fn secrets(&self, app: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>>;
 
     /// The variables that an app gets from its add-ons, or that the service app of an add-on requires. `host` replaces the
     /// private names in them, for a program that cannot resolve those.

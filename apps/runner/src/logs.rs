@@ -1,6 +1,7 @@
 //! Reads the logs of instances, builds, jobs and requests on this node.
 
 use crate::jobs::output_of;
+use crate::succession::Succession;
 use futures::StreamExt;
 use onward_node::{BoxFuture, Logs, Output, Piece, Start};
 use onward_runner_builds::Builds;
@@ -26,6 +27,7 @@ pub(crate) struct LocalLogs {
     pub(crate) drivers: Arc<Registry>,
     pub(crate) builds: Arc<Builds>,
     pub(crate) directory: PathBuf,
+    pub(crate) succession: Arc<Succession>,
 }
 
 impl Logs for LocalLogs {
@@ -46,7 +48,10 @@ impl Logs for LocalLogs {
                     };
                     self.drivers.logs(&id, start).await.next().await
                 }
-                Output::Requests(app) => read_piece(request_log(&self.directory, &app), start).await,
+                Output::Requests(app) => {
+                    self.succession.settle().await.ok()?;
+                    read_piece(request_log(&self.directory, &app), start).await
+                }
                 Output::Build { app, inputs } => read_piece(self.builds.log_file(&app, &inputs), start).await,
                 Output::Run { app, number, created } => {
                     read_piece(output_of(&self.directory, &app, number, created), start).await

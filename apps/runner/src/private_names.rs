@@ -69,10 +69,16 @@ impl PrivateNames {
 
     /// The apps whose variables a program of the app `own` gets, with their ports.
     pub(crate) fn used_apps(&self, assignment: &Assignment, own: &Name, spec: &Spec) -> Vec<(Name, u16)> {
-        let mut apps = self.known(assignment, assignment.team_name(own));
+        let team = assignment.team_name(own);
+        let mut apps = self.known(assignment, team);
         apps.retain(|app, entry| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
-            is_valid_name && !entry.serves_addon && spec.uses.as_ref().is_none_or(|uses| uses.contains(app))
+            // Variables override the app's own defaults, so sharing an app must not add any.
+            let is_used = spec
+                .uses
+                .as_ref()
+                .map_or(entry.team == team, |uses| uses.contains(app));
+            is_valid_name && !entry.serves_addon && is_used
         });
         apps.into_iter()
             .filter_map(|(app, entry)| Some((app, entry.private_port?)))

@@ -2,6 +2,7 @@
 
 use crate::artifacts::{Artifact, Artifacts};
 use crate::data::AppData;
+use crate::environment::Workload;
 use crate::failure::Failure;
 use crate::mounts::{MountRequest, Mounts, Secrets};
 use crate::platform::Platform;
@@ -92,7 +93,7 @@ impl Programs {
         if let Artifact::Tree(tree) = &made
             && spec.site.is_none()
         {
-            assignment.check_may_run_uncontained(app)?;
+            let user = self.artifacts.environment.admit(app, Workload::Process).await?;
             // Apps that share a build share its files, and so must have the same user.
             if let Some(taken) = &spec.lineage.taken
                 && let Some(source) = assignment.catalog.get(&taken.app)
@@ -104,7 +105,6 @@ impl Programs {
                 )));
             }
             // The app may have moved to another team since it was built.
-            let user = self.artifacts.environment.user(app).await?;
             user.hand_over(tree)
                 .await
                 .map_err(BuildError::io("cannot give the build to the app's user"))?;
@@ -149,6 +149,7 @@ impl Programs {
 
     pub(crate) async fn container_secrets<'a>(
         &self,
+        app: &Name,
         spec: &'a Spec,
         reader: String,
     ) -> Result<Secrets<'a>, Failure> {
@@ -158,7 +159,7 @@ impl Programs {
             BTreeMap::new()
         } else {
             self.link
-                .secrets(Vec::from_iter(names), reader)
+                .secrets(app.clone(), Vec::from_iter(names), reader)
                 .await
                 .map_err(Failure::transient)?
         };
@@ -188,7 +189,7 @@ impl Programs {
             )));
         }
         let secrets = &self
-            .container_secrets(spec, format!("app/{app}/{release}"))
+            .container_secrets(app, spec, format!("app/{app}/{release}"))
             .await?;
         let options = &mut *container.options;
         let commands = options

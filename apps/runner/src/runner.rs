@@ -22,6 +22,7 @@ use crate::scratch::Scratch;
 use crate::sources::Sources;
 use crate::steps::{Checker, Explainer, Releaser, STARTING_MAX, Starter, Steps};
 use crate::stop::Stopper;
+use crate::succession::{Locations, Succession};
 use crate::{AssignedRelease, Batcher, InstanceReport, Kubernetes, Link, LocalIngress, Report, TeamPolicy};
 use onward_node::{AppCommand, CallError, DiskReport, Files, Live, Logs, Members, RunningCommand, Tasks};
 use onward_runner_builds::{Builds, Exchange, Images, Runtimes};
@@ -178,7 +179,14 @@ impl Runner {
             writers: writers.clone(),
             report: Live::default(),
         };
+        let locations = Locations {
+            directory: directory.clone(),
+            data: store.directory().to_owned(),
+            first_uid: *teams.uids.start(),
+        };
+        let succession = Arc::new(Succession::new(link.clone(), locations));
         let environment = Arc::new(Environment {
+            succession: succession.clone(),
             writers,
             link: link.clone(),
             names: names.clone(),
@@ -363,6 +371,7 @@ impl Runner {
                 drivers: drivers.clone(),
                 builds,
                 directory,
+                succession,
             }),
             disk_guard,
             drivers,
@@ -394,6 +403,7 @@ impl Runner {
             Box::pin(self.leases.keep()),
             Box::pin(self.monitor.run(tasks)),
             Box::pin(self.cleanup.run(tasks)),
+            Box::pin(self.logs.succession.run()),
         );
     }
 

@@ -79,8 +79,16 @@ impl Sources {
         self.images.logged_in(own, self.has_site_credentials(code.app))
     }
 
-    /// Git with the app's login.
+    /// Git with the app's login, and with the caches of its team.
     pub(crate) fn git(&self, code: Code<'_>, url: &str) -> Result<Arc<Git>, Failure> {
+        let git = self.logged_in(code, url)?;
+        Ok(match self.link.assignment().team(code.app) {
+            Some(team) => Arc::new(git.of_team(team.number)),
+            None => git,
+        })
+    }
+
+    fn logged_in(&self, code: Code<'_>, url: &str) -> Result<Arc<Git>, Failure> {
         // Local repositories are read as the user of the team `default`, who can also read that team's data.
         if let Some(team) = self.link.assignment().team(code.app)
             && is_local(url)

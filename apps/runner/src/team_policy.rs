@@ -1,6 +1,6 @@
 //! The rules for teams that every node enforces.
 
-use onward_statemachine::teams;
+use onward_statemachine::{Millis, teams};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,6 +15,8 @@ pub struct TeamPolicy {
     pub disk_mib: BTreeMap<String, u64>,
     /// As [`teams::credential_teams`].
     pub credential_teams: BTreeSet<String>,
+    /// As [`signed_out_visitors`](onward_statemachine::access::signed_out_visitors).
+    pub signed_out: BTreeMap<String, Millis>,
 }
 
 impl TeamPolicy {

@@ -178,7 +178,7 @@ impl Link for Host {
     fn now(&self) -> Millis {
         NOW
     }
-    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
+    fn secrets(&self, _: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
         self.secret_reader.set(reader);
         let values = names
             .into_iter()

@@ -1,5 +1,6 @@
 //! Authentication and authorization: logins, tokens, roles and secrets.
 
+pub(crate) mod credential;
 mod git_bundle;
 pub(crate) mod git_credential;
 pub(crate) mod invitation;

@@ -28,7 +28,7 @@ commands! {
         /// Re-encrypt all secrets with a new sealing key and print the recovery key for future backups
         ///
         /// Use this command if the recovery key is lost. If it was stolen with a backup, the thief also has the cluster's
-        /// CA, so run `onward cluster rotate-keys` instead.
+        /// CA, so run `onward credential rotate` instead.
         #[command(after_help = examples!["secret rotate-key"])]
         RotateKey(()) => rotate_key,
     }
@@ -42,6 +42,9 @@ pub struct Put {
     /// Use the exact contents of this file as the value
     #[arg(short, long, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Confirm that the secret is this team's, if you are not a member
+    #[arg(long)]
+    team: Option<String>,
 }
 
 /// Arguments of `secret get`.
@@ -61,14 +64,17 @@ pub struct Remove {
     yes: bool,
 }
 
-async fn put(session: &mut Session<'_>, Put { name, file }: Put) -> Result {
+async fn put(session: &mut Session<'_>, Put { name, file, team }: Put) -> Result {
     check_name(session, Kind::Secret, &name).await?;
     let value = match file {
         Some(file) => std::fs::read(&file)
             .map_err(|error| Failure::usage(format!("cannot read {}: {error}", file.display())))?,
         None => session.output.secret_value(&format!("value of `{name}`"))?,
     };
-    let done = session.client.secret_put(&name, value).await?;
+    let done = match team {
+        Some(team) => session.client.secret_put_for_team(&name, &team, value).await?,
+        None => session.client.secret_put(&name, value).await?,
+    };
     session.output.done(&done, |done| {
         format!(
             "saved secret `{name}` at revision {}; apps that use it get the new value the next time they \
@@ -120,7 +126,7 @@ async fn rotate_key(session: &mut Session<'_>, (): ()) -> Result {
     if !session.output.structured() {
         session.output.message(
             "re-encrypted all secrets with a new sealing key. An earlier backup and its key still grant access to this \
-             cluster; if they were stolen, run `onward cluster rotate-keys`. Store this recovery key in a safe place \
+             cluster; if they were stolen, run `onward credential rotate`. Store this recovery key in a safe place \
              outside the cluster; it will not be shown again. You need it to restore future backups. Keep \
              the previous key for existing backups:",
         );

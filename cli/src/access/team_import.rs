@@ -301,7 +301,10 @@ async fn fill(
 ) -> Result {
     for (name, path) in &export.secrets {
         if !present.contains(&format!("secret/{name}")) {
-            session.client.secret_put(name, read(path)?).await?;
+            session
+                .client
+                .secret_put_for_team(name, &arguments.name, read(path)?)
+                .await?;
         }
     }
     for (name, path) in &export.files {

@@ -17,7 +17,7 @@ commands! {
     Command by run {
         /// Create a token and print it; the token is shown only once
         #[command(after_help = examples![
-            "token create ann --role admin",
+            "token create ann --role admin --person ann@north.example",
             "token create bo --team physics",
             "token create shop-ci --team physics --app shop --expires 90d",
             "token create ci --role developer --expires 90d > token",
@@ -29,6 +29,9 @@ commands! {
         /// Show a token's roles, expiration time and last use
         #[command(after_help = examples!["token get ci"])]
         Get(Get) => get,
+        /// Record which person owns a token, so that `token revoke --person` includes it
+        #[command(after_help = examples!["token assign ann-laptop ann@north.example"])]
+        Assign(Assign) => assign,
         /// Revoke a token so that it can no longer be used
         ///
         /// Its open invitations end with it. The tokens that it created are listed, and stay valid unless you pass
@@ -37,7 +40,7 @@ commands! {
             "token revoke ci",
             "token revoke ci --yes",
             "token revoke ann --descendants   also revoke the tokens that ann created",
-            "token revoke ann@north.example:9074cc98 --person   revoke all of a single sign-on user's sessions",
+            "token revoke ann@north.example --person   revoke all tokens and sessions of a person",
         ])]
         Revoke(Revoke) => revoke,
     }
@@ -66,6 +69,19 @@ pub struct Create {
     /// administrators can create a token that outlives their own
     #[arg(long, value_name = "TIME", value_parser = duration)]
     expires: Option<Duration>,
+    /// The email address of the person who gets the token, so that `token revoke --person` includes it
+    #[arg(long, value_name = "EMAIL")]
+    person: Option<String>,
+}
+
+/// Arguments of `token assign`.
+#[derive(Debug, Args)]
+pub struct Assign {
+    /// The name of the token
+    name: String,
+    /// The person's email address
+    #[arg(value_name = "EMAIL")]
+    person: String,
 }
 
 /// Arguments of `token get`.
@@ -78,12 +94,12 @@ pub struct Get {
 /// Arguments of `token revoke`.
 #[derive(Debug, Args)]
 pub struct Revoke {
-    /// The name of the token
+    /// The name of the token; with --person, also an email address
     name: String,
     /// Also revoke the tokens that this token created, directly or through other tokens
     #[arg(long)]
     descendants: bool,
-    /// Also revoke all sessions of the same person, and all tokens that stem from them; all visitors of apps must sign in again
+    /// Revoke all tokens and sessions of the same person, with their descendants, and end the person's sign-ins to apps
     #[arg(long, conflicts_with = "descendants")]
     person: bool,
     /// Skip the confirmation prompt
@@ -98,6 +114,7 @@ async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
         teams,
         app,
         expires,
+        person,
     } = arguments;
     let app = app.map(|app| format!("/{app}")).unwrap_or_default();
     roles.extend(teams.iter().map(|team| format!("team:{team}{app}")));
@@ -118,7 +135,10 @@ async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
         roles,
         expires,
     };
-    let done = session.client.token_create(&token).await?;
+    let done = match person {
+        Some(person) => session.client.token_create_for(&token, &person).await?,
+        None => session.client.token_create(&token).await?,
+    };
     let name = &token.name;
     let value = json!({ "name": name, "token": secret, "revision": done.revision });
     if !session.output.structured() {
@@ -127,6 +147,16 @@ async fn create(session: &mut Session<'_>, arguments: Create) -> Result {
         ));
     }
     session.output.show_secret(&value, |_| format!("{secret}\n"))
+}
+
+async fn assign(session: &mut Session<'_>, Assign { name, person }: Assign) -> Result {
+    let done = session.client.token_assign(&name, &person).await?;
+    session.output.done(&done, |done| {
+        format!(
+            "assigned token `{name}` to {person} at revision {}",
+            done.revision
+        )
+    })
 }
 
 async fn list(session: &mut Session<'_>, (): ()) -> Result {
@@ -154,7 +184,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
 }
 
 /// The time since a token's last use, which is recorded to the hour.
-fn since(hour: Time, now: Time) -> String {
+pub(super) fn since(hour: Time, now: Time) -> String {
     match (now.0 - hour.0).num_hours() {
         ..1 => "<1h".to_owned(),
         hours @ 1..48 => format!("{hours}h"),
@@ -200,6 +230,9 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         person,
         yes,
     } = arguments;
+    if person && name.contains('@') && !is_session(&name) {
+        return revoke_by_address(session, &name, yes).await;
+    }
     let mut question = format!("revoke token `{name}`");
     if person {
         question.push_str(", and all sessions and tokens that stem from the same person");
@@ -222,7 +255,7 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         match session.client.token_revoke_person(&name).await {
             Err(error) if error.is_not_found() => {
                 let advice =
-                    "; name one of the person's sessions or tokens, as `onward token list` shows them";
+                    "; give the person's email address, or one of their tokens from `onward token list`";
                 return Err(Failure::from(error).and(advice));
             }
             done => done?,
@@ -251,25 +284,44 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
             lines.push("set new etcd passwords with `etcdctl user passwd NAME`".to_owned());
         }
         if person {
-            lines.push(
-                "all visitors of apps must sign in again; if the person uses single sign-on, also disable their account at the \
-                 identity provider"
-                    .to_owned(),
-            );
+            lines.push(SIGNED_OUT.to_owned());
         }
         lines.join("\n")
     })?;
     if person && !is_session(&name) && !done.value.descendants.iter().any(|it| is_session(it)) {
         warn_of_sessions(session).await;
     }
+    warn_of_lagging_servers(session, done.revision).await;
+    Ok(())
+}
+
+const SIGNED_OUT: &str = "ended the person's sign-ins to apps; if they use single sign-on, also disable their account at the \
+                          identity provider";
+
+async fn revoke_by_address(session: &mut Session<'_>, person: &str, yes: bool) -> Result {
+    session
+        .output
+        .confirm(&format!("revoke all tokens and sessions of {person}"), yes)?;
+    let done = session.client.person_revoke(person).await?;
+    session.output.done(&done, |done| {
+        let revoked = match descendant_names(&done.value) {
+            Some(names) => format!("revoked at revision {}: {names}", done.revision),
+            None => format!("warning: no token or session belongs to {person}; check the owners in `onward credential list`"),
+        };
+        format!("{revoked}\n{SIGNED_OUT}")
+    })?;
+    warn_of_lagging_servers(session, done.revision).await;
+    Ok(())
+}
+
+async fn warn_of_lagging_servers(session: &mut Session<'_>, revision: u64) {
     // The caller may have revoked their own token, or may not be allowed to ask.
-    if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, done.revision).await {
+    if let Ok(Some(servers)) = crate::cluster::lagging_servers(session, revision).await {
         session.output.message(&format!(
-            "warning: the revocation has not reached {servers}, where the token can still read old data with \
-             `--consistency local`; reconnect or stop that server"
+            "warning: the revocation has not reached {servers}, where the token can still read old keys and machines \
+             with `--consistency local`, and apps and backups for up to a minute; reconnect or stop that server"
         ));
     }
-    Ok(())
 }
 
 /// Only the names of single sign-on sessions contain a colon.

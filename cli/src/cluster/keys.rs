@@ -40,7 +40,7 @@ pub(super) async fn rotate_without(session: &mut Session<'_>, stolen: u64) -> Re
     Ok(())
 }
 
-const STORE: &str =
+pub(crate) const STORE: &str =
     "Store this recovery key in a safe place outside the cluster. It decrypts the secrets in future backups:";
 
 async fn secret_names(session: &mut Session<'_>) -> Result<Vec<String>> {
@@ -53,7 +53,7 @@ async fn secret_names(session: &mut Session<'_>) -> Result<Vec<String>> {
 }
 
 /// What is left to do after a rotation.
-fn advice(renewed: &RenewedKeys, exposed: &[String]) -> String {
+pub(crate) fn advice(renewed: &RenewedKeys, exposed: &[String]) -> String {
     let mut text = String::new();
     if !exposed.is_empty() {
         text += &format!(

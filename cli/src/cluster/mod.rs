@@ -2,7 +2,7 @@
 
 pub(crate) mod backup;
 pub(crate) mod invite;
-mod keys;
+pub(crate) mod keys;
 mod lagging;
 mod member;
 pub(crate) mod recovery;

@@ -83,6 +83,7 @@ pub const GROUPS: &[(&str, &[&str])] = &[
         "Access",
         &[
             "token",
+            "credential",
             "invitation",
             "role",
             "team",

@@ -53,8 +53,8 @@ commands! {
         ])]
         Set(Box<declare::Set>) => declare::set,
         /// Show the webhook URL and secret to configure on your Git server
-        #[command(name = "webhook", alias = "hook", after_help = examples!["app webhook hello"])]
-        Hook(Name) => hook,
+        #[command(name = "webhook", alias = "hook", after_help = examples!["app webhook hello", "app webhook hello --rotate"])]
+        Hook(Hook) => hook,
         /// Delete an app
         ///
         /// Stops the app, and moves its settings and backups to the trash. Its data directory and add-ons remain.
@@ -233,8 +233,31 @@ struct AppView {
     addons: Vec<Addon>,
 }
 
-async fn hook(session: &mut Session<'_>, Name { app }: Name) -> Result {
-    let hook = session.client.hook_get(&app).await?;
+/// Arguments of `app webhook`.
+#[derive(Debug, Args)]
+pub struct Hook {
+    #[command(flatten)]
+    name: Name,
+    /// Replace the secret first; the old one stops working immediately
+    #[arg(long)]
+    rotate: bool,
+}
+
+async fn hook(
+    session: &mut Session<'_>,
+    Hook {
+        name: Name { app },
+        rotate,
+    }: Hook,
+) -> Result {
+    let mut hook = session.client.hook_get(&app).await?;
+    if rotate {
+        session.client.hook_rotate(&app).await?;
+        session
+            .output
+            .message("replaced the webhook secret; enter the new one on your Git server");
+        hook = session.client.hook_get(&app).await?;
+    }
     let server = create::public_url(session).await?;
     session.output.show_secret(&hook, |hook| {
         Details::default()

@@ -47,9 +47,7 @@ impl Environment {
             .map(PathBuf::from)
             .filter(|path| path.is_absolute());
         Environment {
-            token: std::env::var("ONWARD_TOKEN")
-                .ok()
-                .filter(|token| !token.is_empty()),
+            token: std::env::var_os("ONWARD_TOKEN").map(|token| token.to_string_lossy().into_owned()),
             settings: settings.or_else(|| Some(PathBuf::from(set(platform::HOME)?).join(".config"))),
             data_dir: Some(set("ONWARD_DATA_DIR").map_or(DATA_DIR_DEFAULT.into(), PathBuf::from)),
         }
@@ -188,6 +186,12 @@ impl Environment {
 
     /// A client of the requested cluster.
     pub(crate) fn client(&self, global: &Global, trust: Trust) -> Result<Client> {
+        // A script that failed to read its token must not run with the saved login, which may be an administrator's.
+        if self.token.as_ref().is_some_and(|token| token.trim().is_empty()) {
+            return Err(Failure::usage(
+                "ONWARD_TOKEN is set but empty; set it to a token, or unset it",
+            ));
+        }
         let servers = self.servers(global)?;
         let kept_token = self.login_for(&servers)?.map(|login| login.token);
         let client = Client::trusting(servers, trust)?;

@@ -33,6 +33,10 @@ declare! {
     TOKEN_GET = GET "/v1/tokens/{token}";
     TOKEN_REVOKE = DELETE "/v1/tokens/{token}";
     TOKEN_DEPENDENTS = GET "/v1/tokens/{token}/dependents";
+    TOKEN_ASSIGN = PUT "/v1/tokens/{token}/person";
+    PERSON_REVOKE = DELETE "/v1/people/{person}";
+    CREDENTIAL_LIST = GET "/v1/credentials";
+    CREDENTIAL_ROTATE = POST "/v1/credentials/rotate";
     INVITATION_LIST = GET "/v1/invitations";
     INVITATION_REVOKE = DELETE "/v1/invitations/{id}";
     ROLE_LIST = GET "/v1/roles";
@@ -116,6 +120,7 @@ declare! {
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
     ADDON_UPGRADE = POST "/v1/apps/{app}/addons/{addon}/upgrade";
+    ADDON_ROTATE_PASSWORD = POST "/v1/apps/{app}/addons/{addon}/rotate-password";
     ADDON_PROMOTE = POST "/v1/apps/{app}/addons/{addon}/promote";
     ADDON_SWITCH_OVER = POST "/v1/apps/{app}/addons/{addon}/switchover";
     ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
@@ -197,6 +202,7 @@ declare! {
 
     HOOK_GET = GET "/v1/apps/{app}/hook";
     HOOK_POST = POST "/v1/apps/{app}/hook";
+    HOOK_ROTATE = POST "/v1/apps/{app}/hook/rotate";
     GIT_REFS = GET "/git/{app}/info/refs";
     GIT_RECEIVE = POST "/git/{app}/git-receive-pack";
     GIT_UPLOAD = POST "/git/{app}/git-upload-pack";

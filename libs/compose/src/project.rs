@@ -12,6 +12,15 @@ use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
 
 const SERVICES_MAX: usize = 50;
+/// The lengths of a service's lists, whose entries are compared with those of all other services.
+const LISTS_MAX: [(&str, usize); 6] = [
+    ("volumes", 128),
+    ("volumes_from", 8),
+    ("tmpfs", 128),
+    ("secrets", 128),
+    ("configs", 128),
+    ("ports", 128),
+];
 /// The maximum length of a generated name. A team's prefix may be added to it.
 const NAME_BYTES_MAX: usize = 48;
 
@@ -58,6 +67,17 @@ pub(crate) struct Translation<'a> {
     secrets: BTreeMap<String, (String, Secret)>,
 }
 
+fn check_lengths(service: &Node) -> Result {
+    for (key, max) in LISTS_MAX {
+        let list = service.get(key);
+        let count = list.items().len().max(list.entries().count());
+        if count > max {
+            return Err(list.at.note(format!("too many `{key}`: {count} (maximum {max})")));
+        }
+    }
+    Ok(())
+}
+
 pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Errors> {
     let mut loader = Loader::new(options)?;
     let name = loader.name()?;
@@ -73,6 +93,7 @@ pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Error
         secrets: BTreeMap::new(),
     };
     project.select(&options.profiles)?;
+    project.services.values().try_for_each(check_lengths)?;
     project.check_sections();
     let mut apps = Vec::new();
     for name in project.order()? {

@@ -174,3 +174,36 @@ fn what_is_not_honored_is_reported_with_its_line() {
         );
     }
 }
+
+#[test]
+fn a_port_that_bypasses_sign_in_must_be_asked_for() {
+    let ports = |extension: &str| {
+        spec(&format!(
+            "ports: ['80:80', '8443:443']\n    x-onward: {extension}"
+        ))["ports"]
+            .take()
+    };
+    let published = json!([{"listen": 8443, "port": 443}]);
+    assert_eq!(ports("{auth: {/: {mode: hard}}}"), Value::Null);
+    assert_eq!(ports("{auth: {}}"), published);
+}
+
+#[test]
+fn costly_projects_are_refused_before_the_work() {
+    let mounts = Vec::from_iter((0..5000).map(|number| format!("/m{number}"))).join(", ");
+    let refused = try_service(&format!("volumes: [{mounts}]")).unwrap_err();
+    assert!(
+        refused.to_string().contains("too many `volumes`: 5000"),
+        "{refused}"
+    );
+
+    let variables = String::from_iter((0..20_000).map(|number| format!("V{number}=1\n")));
+    let includes = format!("include: [{}]", "other/compose.yaml, ".repeat(20_000));
+    let files = [
+        ("compose.yaml", &*includes),
+        (".env", &variables),
+        ("other/compose.yaml", ""),
+    ];
+    let refused = try_files(&files).unwrap_err();
+    assert!(refused.to_string().contains("too much data"), "{refused}");
+}

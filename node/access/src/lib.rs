@@ -39,7 +39,7 @@ pub use opener::Opener;
 pub use passwords::{hash_password, is_password};
 pub use renewal::{KeyRetirement, Renewal, RenewalError};
 pub use secret::{hash, hash_digits, new_secret};
-pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, ReadResult, Session};
+pub use session::{AuthorizedView, Caller, Denied, Name, Need, NotProposed, Party, ReadResult, Session};
 pub use site_certificates::{
     ACME_TLS, NotACertificate, SealedCertificate, SiteCertificates, challenge_certificate, presenting,
 };

@@ -10,8 +10,9 @@ use onward_statemachine::access::{
 use onward_statemachine::recovery;
 use onward_statemachine::services::kv::retention::Logged;
 use onward_statemachine::system::{self, Clock};
+use onward_statemachine::teams::{Object, Owned, StorageLeft};
 use onward_statemachine::{
-    Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history,
+    Command, Fault, Millis, Order, Outcome, Revision, ValueVisitor, View, Visit, history, teams,
 };
 use std::sync::{Arc, LazyLock, OnceLock};
 
@@ -23,6 +24,16 @@ pub enum Caller {
     /// An anonymous caller, while access is not required. It may not set up the access that applies once it is.
     Anybody,
     /// A caller that signed in with this token.
+    Token(String),
+}
+
+/// Whose share of a server's resources a request uses.
+#[derive(Debug, Clone, PartialEq, Eq, Hash)]
+pub enum Party {
+    /// May also use the reserve.
+    Administrator,
+    /// Members can create tokens, so a share for each token would limit nothing.
+    Team(String),
     Token(String),
 }
 
@@ -261,6 +272,34 @@ impl Session {
 
     pub fn caller(&self) -> &Caller {
         &self.asker.caller
+    }
+
+    /// The party of an admitted caller.
+    pub fn party(&self) -> Party {
+        let Caller::Token(token) = &self.asker.caller else {
+            return Party::Administrator;
+        };
+        let Some(TokenGrants { grants, .. }) = self.asker.admitted_with.get() else {
+            return Party::Token(token.clone());
+        };
+        if grants.allow(Verb::Write, Kind::Cluster, Objects::ONLY) {
+            return Party::Administrator;
+        }
+        let mut teams = grants.teams_with_names().into_iter();
+        let team = teams.find(|team| team != teams::DEFAULT);
+        team.map_or_else(|| Party::Token(token.clone()), Party::Team)
+    }
+
+    /// What the storage quota allows for an object that the caller stores content for. A new one goes to the caller's team.
+    ///
+    /// # Errors
+    /// If the state cannot be read.
+    pub fn storage_left(&self, view: &dyn View, object: &Object) -> Result<Option<StorageLeft>, Fault> {
+        let team = match (teams::owner(view, object)?.team, self.party()) {
+            (owner, Party::Team(own)) if owner == teams::DEFAULT && teams::is_free(view, object)? => own,
+            (owner, _) => owner,
+        };
+        teams::storage_left(view, &team, (object.kind == Owned::File).then_some(&object.name))
     }
 
     /// The token with a secret of this hash, as far as this node knows.

@@ -11,8 +11,9 @@ use crate::vault::{self, Key, VaultError};
 use crate::{KeyRing, Required};
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Freshness, Members, NodeContext, Proposal, Stream};
-use onward_statemachine::certificates::{self, Command, SEED};
+use onward_statemachine::certificates::{self, Command};
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::secrets::seeds::CERTIFICATES;
 use onward_statemachine::{Actor, Command as AnyCommand, NodeId, Outcome, Revision};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -154,25 +155,31 @@ impl SiteKeys {
         is_named.then(|| vault::derive(&authority.key_der(), PURPOSE))
     }
 
-    fn seed_key(&self) -> Option<Key> {
+    fn seed_key(&self, generation: u32) -> Option<Key> {
         let vault = self.0.ring.as_ref()?.vault();
+        let name = CERTIFICATES.secret(generation);
         let seed = self
             .0
             .context
             .reader
-            .read(|view| match vault.kept(view, SEED, false) {
+            .read(|view| match vault.kept(view, &name, false) {
                 Err(VaultError::Fault(fault)) => Err(fault),
                 seed => Ok(seed.ok().flatten()),
             });
         Some(vault::derive(&seed?, PURPOSE))
     }
 
-    fn key(&self) -> Option<Key> {
+    fn key(&self, generation: u32) -> Option<Key> {
         if self.0.required.get() {
-            self.seed_key()
+            self.seed_key(generation)
         } else {
             self.shared_key()
         }
+    }
+
+    /// The generation of the seed that no earlier backup reveals.
+    fn current_generation(&self) -> u32 {
+        self.0.context.reader.read(|view| CERTIFICATES.for_new_keys(view))
     }
 
     /// Ensures that this server can seal: it makes the key if the cluster has none, and fetches one that it lacks.
@@ -180,8 +187,12 @@ impl SiteKeys {
     /// # Errors
     /// Why it cannot, for now.
     pub async fn prepare(&self) -> Result<(), String> {
-        if self.key().is_some() {
-            return Ok(());
+        self.prepared_key(self.current_generation()).await.map(drop)
+    }
+
+    async fn prepared_key(&self, generation: u32) -> Result<Key, String> {
+        if let Some(key) = self.key(generation) {
+            return Ok(key);
         }
         let _alone = self.0.preparing.lock().await;
         let reader = &self.0.context.reader;
@@ -195,15 +206,16 @@ impl SiteKeys {
             .await
             .map_err(|error| error.to_string())?;
         match &self.0.ring {
-            _ if self.key().is_some() => {}
+            _ if self.key(generation).is_some() => {}
             Some(ring) if self.0.required.get() => {
-                let keep = reader.read(|view| Ok(ring.vault().keep(view, SEED, &rand::random::<[u8; 32]>())));
+                let (name, seed) = (CERTIFICATES.secret(generation), rand::random::<[u8; 32]>());
+                let keep = reader.read(|view| Ok(ring.vault().keep(view, &name, &seed)));
                 self.propose(AnyCommand::Secrets(keep.map_err(|error| error.to_string())?))
                     .await?;
             }
             _ => self.share().await?,
         }
-        self.key().map(drop).ok_or_else(|| {
+        self.key(generation).ok_or_else(|| {
             "this server has not received the certificate encryption key yet; try again".to_owned()
         })
     }
@@ -276,24 +288,23 @@ impl SiteKeys {
         }
     }
 
-    async fn prepared_key(&self) -> Result<Key, String> {
-        self.prepare().await?;
-        self.key()
-            .ok_or_else(|| "the certificate encryption key changed during the request; try again".to_owned())
-    }
-
     /// Seals a private key.
     ///
     /// # Errors
     /// As [`SiteKeys::prepare`].
     pub async fn seal(&self, plain: &[u8]) -> Result<Vec<u8>, String> {
-        Ok(vault::seal(&self.prepared_key().await?, PURPOSE, plain))
+        let key = self.prepared_key(self.current_generation()).await?;
+        Ok(vault::seal(&key, PURPOSE, plain))
     }
 
     /// `None` if no key of this server opens it.
     pub fn open(&self, sealed: &[u8]) -> Option<Unsealed> {
         let by = |key: Option<Key>| vault::open(&key?, PURPOSE, sealed);
-        let present = by(self.seed_key()).map(|bytes| Unsealed {
+        let newest = self.0.context.reader.read(|view| CERTIFICATES.newest(view));
+        let opened = (0..=newest)
+            .rev()
+            .find_map(|generation| by(self.seed_key(generation)));
+        let present = opened.map(|bytes| Unsealed {
             bytes,
             is_outdated: false,
         });
@@ -305,15 +316,18 @@ impl SiteKeys {
         })
     }
 
-    /// The secret of an app's hook; `created` tells the app from earlier ones of its name.
+    /// The secret of an app's webhook since a revision, at which the app was created or the secret was rotated.
     ///
     /// # Errors
     /// As [`SiteKeys::prepare`].
-    pub async fn hook_secret(&self, app: &Name, created: Revision) -> Result<String, String> {
-        let secret = vault::derive(
-            &self.prepared_key().await?,
-            &format!("onward hook {app} {created}"),
-        );
+    pub async fn hook_secret(&self, app: &Name, since: Revision) -> Result<String, String> {
+        let generation = self
+            .0
+            .context
+            .reader
+            .read(|view| CERTIFICATES.newest_at(view, since));
+        let key = self.prepared_key(generation).await?;
+        let secret = vault::derive(&key, &format!("onward hook {app} {since}"));
         Ok(hex(&secret[..24]))
     }
 }

@@ -293,6 +293,12 @@ alarms! {
             .command("; run ", "secret rotate-key")
     }
 
+    /// Secrets, passwords or private keys may have been stolen with the cluster's earlier keys.
+    CredentialsExposed { counts: String } ("credentials", "access", Warning, "stolen-credentials.md#replace-the-remaining-credentials") {
+        about_site(format!("credentials may have been stolen with the cluster's earlier keys: {counts}"))
+            .command("; see ", "credential list --exposed")
+    }
+
     /// A TSIG key may have been stolen with the cluster's earlier keys.
     TsigKeyExposed { key: String } ("tsig_key", "zones", Warning, "dnssec.md#replace-stolen-keys") {
         about_site(format!("TSIG key `{key}` may have been stolen with the cluster's earlier keys"))

@@ -198,6 +198,10 @@ impl Reader for NodeReader {
         self.0.stamp()
     }
 
+    fn cut_off_ms(&self) -> u64 {
+        self.0.cut_off_ms()
+    }
+
     fn past(&self, at: Revision) -> BoxFuture<'_, Result<Arc<dyn Past>, PastError>> {
         Box::pin(self.0.past(at))
     }

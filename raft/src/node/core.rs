@@ -71,7 +71,7 @@ pub(crate) struct NodeCore {
     /// Cancelled first when the node shuts down: nothing new begins.
     pub(crate) closing: CancellationToken,
     leadership: watch::Sender<Leadership>,
-    started: Instant,
+    pub(crate) started: Instant,
     /// When a leader was last heard, in ms since `started`.
     heard_ms: AtomicU64,
 }

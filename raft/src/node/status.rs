@@ -148,6 +148,27 @@ impl NodeCore {
         let metrics = self.raft.metrics().borrow_watched().clone();
         is_healthy(self, &metrics)
     }
+
+    /// See [`Reader::cut_off_ms`](onward_node::Reader::cut_off_ms).
+    pub(crate) fn cut_off_ms(&self) -> u64 {
+        if !self.leads() {
+            return self.age_ms();
+        }
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics
+            .membership_config
+            .membership()
+            .voter_ids()
+            .all(|id| id == self.id())
+        {
+            return 0;
+        }
+        let acked = metrics
+            .last_quorum_acked
+            .map(|acked| acked.into_inner().elapsed());
+        acked.unwrap_or_else(|| self.started.elapsed()).as_millis() as u64
+    }
 }
 
 /// See [`ClusterStatus::healthy`].

@@ -6,6 +6,7 @@ use onward_node::{BoxFuture, Reader};
 use onward_statemachine::access::Kind;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds;
+use onward_statemachine::teams::{Object, Owned};
 use onward_statemachine::{Actor, Command, Millis, Revision, files};
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
@@ -72,9 +73,14 @@ impl Context {
             == Ok(true)
     }
 
-    /// The bytes that the file quota still allows.
-    pub(crate) fn quota_left(&self) -> Option<u64> {
-        let quota = self.api.file_quota()?;
-        Some(quota.saturating_sub(self.reader.read(files::total).bytes))
+    /// The bytes that the cluster's file quota and the storage quota of an app's team still allow.
+    pub(crate) fn quota_left(&self, app: &Name) -> Option<u64> {
+        let of_cluster = self
+            .api
+            .file_quota()
+            .map(|quota| quota.saturating_sub(self.reader.read(files::total).bytes));
+        let app = Object::new(Owned::App, &app.0);
+        let of_team = self.reader.read(|view| self.session.storage_left(view, &app));
+        of_cluster.into_iter().chain(of_team.map(|left| left.bytes)).min()
     }
 }

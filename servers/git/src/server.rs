@@ -9,7 +9,7 @@ use axum::body::Body;
 use axum::response::Response;
 use futures::StreamExt;
 use http::{HeaderMap, HeaderName};
-use onward_access::{Caller, Session};
+use onward_access::{Caller, Party, Session};
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::pushes;
@@ -60,7 +60,7 @@ impl Server {
         &self,
         session: &Session,
         name: Name,
-        permit: OwnedSemaphorePermit,
+        permit: Vec<OwnedSemaphorePermit>,
     ) -> Result<Fetch<'_>, Error> {
         let turn = self
             .fetches
@@ -80,7 +80,7 @@ impl Server {
         name: Name,
         actor: Actor,
         body: Body,
-        permit: OwnedSemaphorePermit,
+        permit: Vec<OwnedSemaphorePermit>,
     ) -> Result<Response, Error> {
         // Held while the pack is received and checked, but not during the deploys.
         let _turn = self
@@ -106,7 +106,7 @@ impl Server {
         });
 
         let admitted = before_push(&context, &name).await;
-        let quota_left = context.quota_left();
+        let quota_left = context.quota_left(&name);
         let push = Push::new(
             context,
             self.repositories.clone().ok_or(Error::NoRepositories)?,
@@ -139,7 +139,7 @@ impl Server {
 pub struct Fetch<'a> {
     server: &'a Server,
     name: Name,
-    turn: (OwnedSemaphorePermit, Turn),
+    turn: (Vec<OwnedSemaphorePermit>, Turn),
 }
 
 impl Fetch<'_> {
@@ -210,16 +210,17 @@ async fn before_push(context: &Context, name: &Name) -> Result<pushes::Refs, Str
     }
 }
 
-/// Whom a transfer counts against: its token, or its app if there is no token.
+/// Whom a transfer counts against: its team or its token, or its app if there is no token.
 fn client_of(session: &Session, name: &Name) -> String {
-    match session.caller() {
-        Caller::Token(token) => token.clone(),
-        Caller::Trusted | Caller::Anybody => format!("app/{name}"),
+    match (session.party(), session.caller()) {
+        (Party::Team(team), _) => format!("team/{team}"),
+        (_, Caller::Token(token)) => token.clone(),
+        (_, Caller::Trusted | Caller::Anybody) => format!("app/{name}"),
     }
 }
 
 /// Streams git's output to the client. A task of its own does that, so that a client that stops reading loses its turn.
-fn relay(output: ByteStream, turn: (OwnedSemaphorePermit, Turn)) -> Body {
+fn relay(output: ByteStream, turn: (Vec<OwnedSemaphorePermit>, Turn)) -> Body {
     let (sender, mut receiver) = mpsc::channel(4);
     tokio::spawn(timeout(TRANSFER_TIMEOUT, async move {
         let mut chunks = ReaderStream::new(output);

@@ -2,7 +2,7 @@ use super::grants::{Grants, Needs, Objects};
 use super::query::{grants_of, grants_of_actor, is_required, is_unnoted, role, token, token_of};
 use super::rules::{BUILT_IN, Kind, Rule, Verb, built_in, built_in_at, of_members};
 use super::types::*;
-use super::{Event, invitations, lineage, sso, team_tokens, users};
+use super::{DataAccess, Event, invitations, lineage, people, sso, team_tokens, users};
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Millis, NameError, Properties, Range, Revision, Span,
     Stop, View, check_label,
@@ -75,6 +75,12 @@ pub enum Command {
     NoteKeyRenewal,
     /// Revoke a token, and all sessions and tokens that stem from the same person.
     RevokePerson { name: String },
+    /// Record who owns a token, by e-mail address. This and the following require [`INVENTORY_FEATURE_LEVEL`].
+    AssignPerson { name: String, person: String },
+    /// Revoke all sessions and tokens of a person, and end the person's sign-ins to apps.
+    RevokeAllOf { person: String },
+    /// Record that the caller is given access to data. A server proposes this after its own check of the permission.
+    NoteAccess(DataAccess),
 }
 
 impl Properties for Command {
@@ -90,8 +96,12 @@ impl Properties for Command {
             | Command::SetPassword { .. }
             | Command::GrantRole { .. }
             | Command::NoteKeyRenewal
+            | Command::AssignPerson { .. }
             | Command::SignIn { .. } => DiskEffect::Keeps,
-            Command::DeleteRole { .. }
+            // A shell is how a team deletes the files that fill a disk.
+            Command::NoteAccess(_)
+            | Command::RevokeAllOf { .. }
+            | Command::DeleteRole { .. }
             | Command::RevokeToken { .. }
             | Command::RevokeWithDescendants { .. }
             | Command::RevokeInvitation { .. }
@@ -116,6 +126,9 @@ impl Properties for Command {
             | Command::RevokeInvitation { .. }
             | Command::RevokePerson { .. }
             | Command::NoteKeyRenewal => LINEAGE_FEATURE_LEVEL,
+            Command::AssignPerson { .. } | Command::RevokeAllOf { .. } | Command::NoteAccess(_) => {
+                INVENTORY_FEATURE_LEVEL
+            }
             _ => FEATURE_LEVEL,
         }
     }
@@ -124,11 +137,15 @@ impl Properties for Command {
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Require | Command::SignIn { .. } | Command::RevokePerson { .. } => {
+            Command::Require
+            | Command::SignIn { .. }
+            | Command::RevokePerson { .. }
+            | Command::AssignPerson { .. }
+            | Command::RevokeAllOf { .. } => {
                 need(Verb::Write, Kind::Token, Objects::Prefix(b""));
             }
             // `decide` checks the password's owner, who may change it.
-            Command::SignOut | Command::SetPassword { .. } => {}
+            Command::SignOut | Command::SetPassword { .. } | Command::NoteAccess(_) => {}
             Command::SetRole { name, .. } | Command::DeleteRole { name, .. } => {
                 need(Verb::Write, Kind::Role, Objects::named(name));
             }
@@ -369,6 +386,9 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             Ok(Accepted::events(events))
         }
         Command::RevokePerson { name } => team_tokens::revoke_person(view, name),
+        Command::AssignPerson { name, person } => people::assign(view, name, person),
+        Command::RevokeAllOf { person } => people::revoke(view, person),
+        Command::NoteAccess(access) => Ok(Accepted::event(Event::DataAccessed(access.clone()))),
         Command::RevokeToken { name } => match token(view, name)? {
             Some(_) => Ok(Accepted::event(Event::TokenRevoked { name: name.clone() })),
             None => refuse(Refusal::TokenNotFound { name: name.clone() }),

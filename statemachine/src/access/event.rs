@@ -1,9 +1,10 @@
 use super::invitations::ISSUERS;
 use super::issuers::{Issuer, KEY_RENEWAL, KeyRenewal};
-use super::lineage;
+use super::people::{self, OWNERS, Owner};
 use super::rules::Rule;
 use super::team_tokens::{self, PERSONS, TEAM_TOKENS, VISITORS_SIGNED_OUT};
 use super::types::*;
+use super::{DataAccess, lineage};
 use crate::core::{Context, Fault, Millis, Txn};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -80,6 +81,15 @@ pub enum Event {
     },
     /// All sign-ins to apps have ended.
     VisitorsSignedOut,
+    PersonAssigned {
+        name: String,
+        person: String,
+    },
+    /// The sign-ins to apps of the person with these names have ended.
+    PersonSignedOut {
+        visitors: BTreeSet<String>,
+    },
+    DataAccessed(DataAccess),
 }
 
 fn remove_password(txn: &mut Txn<'_>, name: &String) -> Result<(), Fault> {
@@ -129,7 +139,17 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             put_token(txn, ctx, name, hash, roles.clone(), *expires);
             lineage::record(txn, ctx, name)?;
             team_tokens::record(txn, ctx, name)?;
+            people::inherit(txn, ctx, name)?;
         }
+        Event::PersonAssigned { name, person } => {
+            let owner = Owner {
+                person: person.clone(),
+                is_inherited: false,
+            };
+            OWNERS.put(txn, name, &owner);
+        }
+        Event::PersonSignedOut { visitors } => people::sign_out(txn, ctx, visitors)?,
+        Event::DataAccessed(_) => {}
         Event::TokenGivenToTeam { name, team } => TEAM_TOKENS.put(txn, &(team.clone(), name.clone()), &()),
         Event::SignedIn {
             name,
@@ -155,6 +175,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             remove_password(txn, name)?;
             if PERSONS.contains(txn, name)? {
                 PERSONS.delete(txn, name);
+            }
+            if OWNERS.contains(txn, name)? {
+                OWNERS.delete(txn, name);
             }
             team_tokens::release(txn, name, &token)?;
             lineage::forget(txn, name)?;

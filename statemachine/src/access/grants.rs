@@ -13,7 +13,7 @@ use crate::deployments::releases;
 use crate::log::system;
 use crate::machines::registry::{self, Serial};
 use crate::secrets;
-use crate::teams::{DEFAULT, Object, Owned, Owners};
+use crate::teams::{self, DEFAULT, Object, Owned, Owners};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -100,6 +100,10 @@ impl Grants {
             manager,
         } = permissions;
         let mut scope = Box::new(Scope::new(member_of));
+        for team in &scope.member_of {
+            let founded = teams::get(view, team)?.map(|row| (team.clone(), row.created));
+            scope.founded.extend(founded);
+        }
         for (team, app) in apps {
             scope
                 .objects

@@ -2,16 +2,18 @@
 
 use super::command::Refusal;
 use super::grants::{Grants, Objects};
-use super::rules::Verb;
+use super::rules::{Kind, Verb};
 use crate::core::{Fault, Revision, View};
 use crate::teams::{self, DEFAULT, Object, Owned, Owners};
 use std::borrow::Cow;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Scope {
     pub(super) member_of: BTreeSet<String>,
+    /// The revisions at which those teams were created.
+    pub(super) founded: BTreeMap<String, Revision>,
     pub(super) owners: Arc<Owners>,
     /// What tokens for single apps give.
     pub(super) objects: BTreeSet<(Object, Verb)>,
@@ -124,7 +126,7 @@ impl Grants {
     }
 
     /// The teams whose short names the caller can use: its own, and those of the apps that it has a token for.
-    pub(crate) fn teams_with_names(&self) -> BTreeSet<String> {
+    pub fn teams_with_names(&self) -> BTreeSet<String> {
         let Some(scope) = self.scope() else {
             return BTreeSet::new();
         };
@@ -138,7 +140,7 @@ impl Grants {
         self.scope().map_or(0, |scope| scope.owners.of_team(team).len())
     }
 
-    pub(crate) fn is_member_of(&self, team: &str) -> bool {
+    pub fn is_member_of(&self, team: &str) -> bool {
         self.scope().is_some_and(|scope| scope.member_of.contains(team))
     }
 
@@ -173,13 +175,21 @@ impl Grants {
 
     /// These permissions for the state and the events of an earlier revision, when a name may have had another owner.
     pub fn as_of(&self, revision: Revision) -> Cow<'_, Grants> {
-        if self
-            .scope()
-            .is_none_or(|scope| scope.owners.changed() <= revision && scope.tokens.is_empty())
-        {
+        let is_unchanged = |scope: &Scope| {
+            scope.owners.changed() <= revision
+                && scope.tokens.is_empty()
+                && scope.founded.values().all(|founded| *founded <= revision)
+        };
+        if self.scope().is_none_or(is_unchanged) {
             return Cow::Borrowed(self);
         }
-        Cow::Owned(self.with_scope(|scope| scope.as_of = Some(revision)))
+        let mut grants = self.with_scope(|scope| scope.as_of = Some(revision));
+        if let Grants::Rules { rules, scope, .. } = &mut grants {
+            // An earlier team of that name was somebody else's.
+            let is_later = |team: &String| scope.founded.get(team).is_some_and(|founded| *founded > revision);
+            rules.retain(|rule| rule.kind != Some(Kind::Team) || !is_later(&rule.name));
+        }
+        Cow::Owned(grants)
     }
 
     /// The refusal for a token with these permissions that lacks `missing`.

@@ -4,7 +4,7 @@ use super::command::{Command, Refusal, check_count};
 use super::query::{grants_of_actor, token};
 use super::sso::identity;
 use super::types::*;
-use super::{Event, Grants, Kind, Objects, Verb, lineage};
+use super::{Event, Grants, Holdings, Kind, Objects, Verb, lineage};
 use crate::core::{Context, Decision, Fault, Millis, Range, Stop, Table, Txn, View};
 use crate::deployments::apps::{self, Name};
 use crate::keys;
@@ -118,14 +118,14 @@ pub(super) fn check_new(
 }
 
 /// The person behind a session, or behind the session from which a token stems.
-fn person(view: &dyn View, token: &str) -> Result<Option<Identity>, Fault> {
+pub(super) fn identity_behind(view: &dyn View, token: &str) -> Result<Option<Identity>, Fault> {
     Ok(identity(view, token)?.or(PERSONS.get(view, &token.to_owned())?))
 }
 
 /// Records from whom a new token stems.
 pub(super) fn record(txn: &mut Txn<'_>, ctx: &Context, name: &String) -> Result<(), Fault> {
     if let Some(creator) = lineage::creator(txn, ctx)?
-        && let Some(mut person) = person(txn, creator)?
+        && let Some(mut person) = identity_behind(txn, creator)?
     {
         person.attributes.clear();
         PERSONS.put(txn, name, &person);
@@ -144,18 +144,13 @@ pub(super) fn release(txn: &mut Txn<'_>, name: &str, token: &Token) -> Result<()
     Ok(())
 }
 
-/// Every token that stems from the same person as this one, including itself.
-pub fn tokens_of_person(view: &dyn View, name: &str) -> Result<BTreeSet<String>, Fault> {
-    let mut names = BTreeSet::from([name.to_owned()]);
-    if let Some(own) = person(view, name)? {
-        for table in [IDENTITIES, PERSONS] {
-            let rows = table.list(view, &Range::all(), TOKENS_MAX)?.into_iter();
-            let same = rows.filter(|(_, it)| (&it.issuer, &it.subject) == (&own.issuer, &own.subject));
-            names.extend(same.map(|(name, _)| name));
-        }
-    }
-    for name in names.clone() {
-        names.extend(lineage::descendants(view, &name)?);
+/// The sessions of a person, and the tokens that were created with them.
+pub(super) fn tokens_of_identity(view: &dyn View, own: &Identity) -> Result<Vec<String>, Fault> {
+    let mut names = Vec::new();
+    for table in [IDENTITIES, PERSONS] {
+        let rows = table.list(view, &Range::all(), TOKENS_MAX)?.into_iter();
+        let same = rows.filter(|(_, it)| (&it.issuer, &it.subject) == (&own.issuer, &own.subject));
+        names.extend(same.map(|(name, _)| name));
     }
     Ok(names)
 }
@@ -165,8 +160,11 @@ pub(super) fn revoke_person(view: &dyn View, name: &str) -> Decision<Event, Refu
         let name = name.to_owned();
         return Err(Stop::Refuse(Refusal::TokenNotFound { name }));
     }
-    let mut accepted = lineage::revoke_all(view, tokens_of_person(view, name)?.into_iter().collect())?;
-    // An ingress checks only the signature of a sign-in, so it cannot end those of one person.
+    let holdings = Holdings::of_token(view, name)?;
+    if system::gate(view)?.feature_level >= INVENTORY_FEATURE_LEVEL {
+        return holdings.revoke(view);
+    }
+    let mut accepted = lineage::revoke_all(view, Vec::from_iter(holdings.tokens))?;
     accepted.events.push(Event::VisitorsSignedOut);
     Ok(accepted)
 }

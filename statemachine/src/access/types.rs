@@ -15,6 +15,9 @@ pub const SSO_FEATURE_LEVEL: u32 = 11;
 pub const USERS_FEATURE_LEVEL: u32 = 11;
 /// The feature level from which tokens and invitations record their creators, and key renewals are recorded.
 pub const LINEAGE_FEATURE_LEVEL: u32 = 12;
+/// The feature level from which tokens have owners, access to data is recorded, and add-on passwords and webhook secrets can be
+/// rotated.
+pub const INVENTORY_FEATURE_LEVEL: u32 = 13;
 /// The most single sign-on sessions of one person.
 pub const SESSIONS_MAX: usize = 20;
 /// The longest name of a session. It must fit into an actor.
@@ -129,4 +132,6 @@ pub(crate) const TABLES: Tables = &[
     &super::lineage::PASSWORD_SETTERS,
     &super::lineage::REVOCATIONS,
     &super::team_tokens::VISITORS_SIGNED_OUT,
+    &super::people::OWNERS,
+    &super::people::SIGNED_OUT,
 ];

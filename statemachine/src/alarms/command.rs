@@ -196,7 +196,7 @@ fn set_channel(
         return invalid(format!("team `{team}` not found; see `onward team list`"));
     }
     if let Some(secret) = &spec.secret
-        && let Err(reason) = secrets::check_credential(view, secret)?
+        && let Err(reason) = secrets::check_credential(view, secret, spec.team.as_deref())?
     {
         return invalid(reason);
     }

@@ -1,6 +1,8 @@
 use super::query::{get, issuers};
 use super::types::*;
+use crate::access::INVENTORY_FEATURE_LEVEL;
 use crate::core::{Context, Fault, Millis, Txn};
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 
 /// Events of certificates.
@@ -46,6 +48,10 @@ pub enum Event {
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     match event.clone() {
         Event::Put { name, issued, pair } => {
+            let is_new = PAIRS.get(txn, &name)?.is_none_or(|old| old.chain != pair.chain);
+            if is_new && system::gate(txn)?.feature_level >= INVENTORY_FEATURE_LEVEL {
+                KEYS.put(txn, &name, &ctx.revision);
+            }
             remove(txn, ctx, &name)?;
             for host in &issued.hosts {
                 HOSTS.put(txn, &(host.clone(), name.clone()), &());
@@ -53,7 +59,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             PAIRS.put(txn, &name, &pair);
             change(txn, ctx, &name, |row| row.issued = Some(issued))
         }
-        Event::Removed { name } => remove(txn, ctx, &name),
+        Event::Removed { name } => {
+            if KEYS.contains(txn, &name)? {
+                KEYS.delete(txn, &name);
+            }
+            remove(txn, ctx, &name)
+        }
         Event::Due { name } => change(txn, ctx, &name, |row| {
             row.is_due = true;
             row.failure

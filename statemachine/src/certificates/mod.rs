@@ -19,8 +19,8 @@ pub use command::{Command, Refusal, check_name, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub use query::{
-    are_known, are_orders_stored, best_for, domains_allow, get, is_within, issuers, list, next_valid_from,
-    pair, pending_order, pending_orders, renewal_time, wildcard_above,
+    are_known, are_orders_stored, best_for, domains_allow, get, is_within, issuers, key_since, list,
+    next_valid_from, pair, pending_order, pending_orders, renewal_time, wildcard_above,
 };
 pub(crate) use types::TABLES;
 pub use types::*;

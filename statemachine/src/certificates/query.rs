@@ -1,5 +1,5 @@
 use super::types::*;
-use crate::core::{Fault, Millis, Order, Page, Range, View};
+use crate::core::{Fault, Millis, Order, Page, Range, Revision, View};
 use crate::log::system;
 
 /// Whether the cluster is at [`FEATURE_LEVEL`].
@@ -28,6 +28,11 @@ pub fn list(
 /// The chain and the key of a certificate that was issued.
 pub fn pair(view: &dyn View, name: &str) -> Result<Option<Pair>, Fault> {
     PAIRS.get(view, &name.to_owned())
+}
+
+/// The revision at which a certificate got its private key. For one from before feature level 13, that of its last change.
+pub fn key_since(view: &dyn View, name: &str, row: &Certificate) -> Result<Revision, Fault> {
+    Ok(KEYS.get(view, &name.to_owned())?.unwrap_or(row.modified))
 }
 
 pub fn pending_order(view: &dyn View, name: &str) -> Result<Option<PendingOrder>, Fault> {

@@ -124,6 +124,8 @@ pub(super) const ORDERS: Table<String, PendingOrder> =
     Table::new(keys::CERTIFICATE_ORDERS, "certificate orders");
 pub(super) const RENEWALS: Table<String, Millis> =
     Table::new(keys::CERTIFICATE_RENEWALS, "certificate renewals");
+/// When each certificate was last replaced by another one. There are no rows from before feature level 13.
+pub(super) const KEYS: Table<String, Revision> = Table::new(keys::CERTIFICATE_KEYS, "certificate keys");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&CERTIFICATES, &PAIRS, &HOSTS, &ISSUERS, &ORDERS, &RENEWALS];
+pub(crate) const TABLES: Tables = &[&CERTIFICATES, &PAIRS, &HOSTS, &ISSUERS, &ORDERS, &RENEWALS, &KEYS];

@@ -125,7 +125,7 @@ fn set(view: &dyn View, spec: &Spec, expect: Option<Revision>) -> Result<Option<
         )));
     }
     if let Some(secret) = &spec.secret {
-        secrets::check_credential(view, secret)?.map_err(invalid)?;
+        secrets::check_credential(view, secret, spec.team.as_deref())?.map_err(invalid)?;
     }
     let is_changed = present.is_none_or(|drain| drain.spec != *spec);
     Ok(is_changed.then(|| Event::Set { spec: spec.clone() }))

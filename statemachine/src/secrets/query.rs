@@ -5,6 +5,7 @@ use crate::deployments::pools;
 use crate::dns::zones;
 use crate::log::system;
 use crate::machines::{networks, registry};
+use crate::teams::{self, Object, Owned};
 use std::collections::BTreeSet;
 
 pub fn sealing_key(view: &dyn View) -> Result<Option<SealingKey>, Fault> {
@@ -56,11 +57,21 @@ pub fn used_by_servers(view: &dyn View) -> Result<BTreeSet<String>, Fault> {
     Ok(kept)
 }
 
-/// Checks the field `secret` of a channel or a log drain.
-pub(crate) fn check_credential(view: &dyn View, name: &str) -> Result<Result<(), String>, Fault> {
+/// Checks the field `secret` of a channel or a log drain, which is that of `team` or of the whole site.
+pub(crate) fn check_credential(
+    view: &dyn View,
+    name: &str,
+    team: Option<&str>,
+) -> Result<Result<(), String>, Fault> {
     if name.starts_with(KEPT) {
         return Ok(Err(format!(
             "secrets whose names start with `{KEPT}` are reserved for Onward"
+        )));
+    }
+    let owner = teams::owner(view, &Object::new(Owned::Secret, name))?.team;
+    if owner != teams::DEFAULT && team != Some(&owner) && teams::has_safeguards(view)? {
+        return Ok(Err(format!(
+            "secret `{name}` belongs to team `{owner}`; store the value under another name"
         )));
     }
     // The name is not repeated, because people mistake this field for the password itself.

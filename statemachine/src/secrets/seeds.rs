@@ -1,4 +1,4 @@
-//! Seeds: the secrets from which servers derive DNS and Tang keys.
+//! Seeds: the secrets from which servers derive DNS and Tang keys, webhook secrets, and the key that seals those of certificates.
 //!
 //! A seed has generations, so that keys can be replaced after a theft. Each is a secret of its own: `NAME` is generation 0,
 //! followed by `NAME.1`, `NAME.2` and so on. None is ever changed or removed, because keys in use may derive from it.
@@ -8,22 +8,26 @@ use crate::access;
 use crate::core::{Fault, Revision, View};
 use crate::log::system;
 
-/// The feature level from which all servers know later generations.
+/// The feature level from which all servers know later generations of the DNS and Tang seeds.
 pub const FEATURE_LEVEL: u32 = 12;
 
-/// A seed, by the name of its generation 0.
+/// A seed, by the name of its generation 0 and the feature level from which it has later ones.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Seed(&'static str);
+pub struct Seed(&'static str, u32);
 
-pub const DNS: Seed = Seed(crate::dns::zones::SEED);
-pub const TANG: Seed = Seed(crate::machines::registry::TANG_SEED);
+pub const DNS: Seed = Seed(crate::dns::zones::SEED, FEATURE_LEVEL);
+pub const TANG: Seed = Seed(crate::machines::registry::TANG_SEED, FEATURE_LEVEL);
+pub const CERTIFICATES: Seed = Seed(crate::certificates::SEED, access::INVENTORY_FEATURE_LEVEL);
 
 /// Whether a secret is a later generation of a seed.
 pub(super) fn is_later_generation(view: &dyn View, secret: &str) -> Result<bool, Fault> {
-    let is_named_so = secret.rsplit_once('.').is_some_and(|(seed, generation)| {
-        [DNS.0, TANG.0].contains(&seed) && generation.parse::<u32>().is_ok()
-    });
-    Ok(is_named_so && system::gate(view)?.feature_level >= FEATURE_LEVEL)
+    let Some((name, generation)) = secret.rsplit_once('.') else {
+        return Ok(false);
+    };
+    match [DNS, TANG, CERTIFICATES].into_iter().find(|seed| seed.0 == name) {
+        Some(seed) if generation.parse::<u32>().is_ok() => Ok(system::gate(view)?.feature_level >= seed.1),
+        _ => Ok(false),
+    }
 }
 
 impl Seed {
@@ -63,7 +67,7 @@ impl Seed {
             Some(key) => self.is_older(view, newest, key.created)?,
             None => false,
         };
-        Ok(newest + u32::from(is_outdated && system::gate(view)?.feature_level >= FEATURE_LEVEL))
+        Ok(newest + u32::from(is_outdated && system::gate(view)?.feature_level >= self.1))
     }
 
     /// Whether a generation has lost its value in a restore without secrets.

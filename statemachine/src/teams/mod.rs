@@ -26,17 +26,17 @@ pub(crate) use event::evolve;
 pub(crate) use inheritance::{family, inherited};
 pub use names::{resolve, short_name};
 pub use owners::Owners;
-pub(crate) use query::any;
+pub(crate) use query::{any, has_safeguards};
 pub use query::{
     app_of_holder, credential_teams, defaults, exists, get, has_site_credentials, holders_of, is_free, list,
-    object_exists, owner, quota_of, team_of,
+    object_exists, owner, quota_of, team_of, withholder,
 };
 pub(crate) use quota::check_quotas;
-pub use quota::{Usage, add_default_limits, usage};
+pub use quota::{StorageLeft, Usage, add_default_limits, storage_left, usage};
 pub use terms::{
     Policy, Suspension, TERMS_FEATURE_LEVEL, Terms, all_terms, deletions, is_deleting, policy, suspension,
     terms,
 };
-pub(crate) use terms::{check_command, follow_ups};
+pub(crate) use terms::{check_command, check_new_apps, follow_ups};
 pub(crate) use types::TABLES;
 pub use types::*;

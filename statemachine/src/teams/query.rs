@@ -2,6 +2,7 @@ use super::types::*;
 use crate::core::{Fault, Order, Page, Range, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, data, pushes, references, trash};
+use crate::log::system;
 use crate::{files, secrets, settings};
 use std::collections::BTreeSet;
 
@@ -50,6 +51,25 @@ pub fn owner(view: &dyn View, object: &Object) -> Result<Owner, Fault> {
 
 pub fn team_of(view: &dyn View, app: &Name) -> Result<String, Fault> {
     Ok(owner(view, &Object::new(Owned::App, &app.0))?.team)
+}
+
+/// Whether the log has the guards between teams that came with feature level 13.
+pub(crate) fn has_safeguards(view: &dyn View) -> Result<bool, Fault> {
+    Ok(system::gate(view)?.feature_level >= SAFEGUARDS_FEATURE_LEVEL)
+}
+
+/// The team that has a secret, if an app of another team must not get the present value. The app keeps a value that it had
+/// before one of them moved, and one that an operator has given it from the team [`DEFAULT`], or to an app of that team.
+pub fn withholder(view: &dyn View, app: &Name, secret: &str) -> Result<Option<String>, Fault> {
+    let of_app = owner(view, &Object::new(Owned::App, &app.0))?;
+    let of_secret = owner(view, &Object::new(Owned::Secret, secret))?;
+    let Some(row) = secrets::get(view, secret)?.filter(|_| of_app.team != of_secret.team) else {
+        return Ok(None);
+    };
+    let has_moved = of_secret.since > row.created;
+    let is_given = !has_moved && (of_secret.team == DEFAULT || of_app.team == DEFAULT);
+    let is_known = row.modified < of_secret.since.max(of_app.since);
+    Ok((!is_given && !is_known).then_some(of_secret.team))
 }
 
 /// The app for which a holder keeps content in the file store.

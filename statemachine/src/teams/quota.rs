@@ -86,24 +86,34 @@ impl Usage {
 pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
     let limits = settings::values_in_force(view, "apps.memory_max_mib")?;
     let memory_max_mib = limits.iter().filter_map(|json| json.parse().ok()).max();
-    let mut usage = Usage::default();
+    let mut usage = Usage {
+        storage_mib: stored_bytes(view, objects)?.div_ceil(MIB),
+        ..Usage::default()
+    };
+    for object in objects.iter().filter(|object| object.kind == Owned::App) {
+        let app = Name(object.name.clone());
+        let Some(mut row) = apps::get(view, &app)?.filter(|row| !row.deleting) else {
+            continue;
+        };
+        if let Some((_, release)) = releases::newest(view, &app)? {
+            row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
+        }
+        let mut earlier = rolled_back_to(view, &app)?.map(|spec| spec.as_declared(&row.spec));
+        for spec in earlier.iter_mut().chain([&mut row.spec]) {
+            add_default_limits(view, &app, spec)?;
+            add_released_reservations(view, &app, spec)?;
+        }
+        usage.add_app(earlier.iter().chain([&row.spec]), memory_max_mib);
+    }
+    Ok(usage)
+}
+
+fn stored_bytes(view: &dyn View, objects: &[Object]) -> Result<u64, Fault> {
     let mut contents = BTreeSet::new();
     for Object { kind, name } in objects {
         match kind {
             Owned::App => {
-                let app = Name(name.clone());
-                if let Some(mut row) = apps::get(view, &app)?.filter(|row| !row.deleting) {
-                    if let Some((_, release)) = releases::newest(view, &app)? {
-                        row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
-                    }
-                    let mut earlier = rolled_back_to(view, &app)?.map(|spec| spec.as_declared(&row.spec));
-                    for spec in earlier.iter_mut().chain([&mut row.spec]) {
-                        add_default_limits(view, &app, spec)?;
-                        add_released_reservations(view, &app, spec)?;
-                    }
-                    usage.add_app(earlier.iter().chain([&row.spec]), memory_max_mib);
-                }
-                for holder in holders_of(view, &app)? {
+                for holder in holders_of(view, &Name(name.clone()))? {
                     contents.extend(files::held(view, &holder)?);
                 }
             }
@@ -115,8 +125,53 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
     for digest in contents {
         bytes += files::content(view, &digest)?.map_or(0, |content| content.size);
     }
-    usage.storage_mib = bytes.div_ceil(MIB);
-    Ok(usage)
+    Ok(bytes)
+}
+
+/// How much new content the storage quota of a team allows.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StorageLeft {
+    pub team: String,
+    pub bytes: u64,
+    pub limit_mib: u64,
+    used_mib: u64,
+    /// What the team stores besides the new content.
+    other_bytes: u64,
+}
+
+impl StorageLeft {
+    /// The refusal of the log for content of this size.
+    pub fn refusal(&self, size: u64) -> Refusal {
+        Refusal::QuotaExceeded {
+            team: self.team.clone(),
+            quota: "storage_mib".to_owned(),
+            used: self.used_mib,
+            needed: self.other_bytes.saturating_add(size).div_ceil(MIB),
+            limit: self.limit_mib,
+        }
+    }
+}
+
+/// `None` if the team has no storage quota. The new content may take the place of the file `replaced`.
+pub fn storage_left(
+    view: &dyn View,
+    team: &str,
+    replaced: Option<&str>,
+) -> Result<Option<StorageLeft>, Fault> {
+    let Some(limit_mib) = quota_of(view, team)?.storage_mib else {
+        return Ok(None);
+    };
+    let mut objects = Owners::read(view)?.of_team(team);
+    let used_mib = stored_bytes(view, &objects)?.div_ceil(MIB);
+    objects.retain(|object| object.kind != Owned::File || replaced != Some(&object.name));
+    let other_bytes = stored_bytes(view, &objects)?;
+    Ok(Some(StorageLeft {
+        team: team.to_owned(),
+        bytes: limit_mib.max(used_mib).saturating_mul(MIB) - other_bytes,
+        limit_mib,
+        used_mib,
+        other_bytes,
+    }))
 }
 
 /// The spec of the release that an app was rolled back to. It runs with its own processes and limits, whatever is declared.

@@ -2,9 +2,10 @@
 
 use super::command::{check_exists, refuse};
 use super::owners::Owners;
-use super::query::{exists, object_exists, owner, team_of};
+use super::query::{exists, has_safeguards, object_exists, owner, team_of};
 use super::types::*;
 use super::{Command, Event, Refusal};
+use crate::Event as Logged;
 use crate::core::{Accepted, Context, Decision, Fault, Millis, Range, Revision, Stop, Table, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::releases;
@@ -244,6 +245,26 @@ pub(crate) fn check_command(view: &dyn View, command: &crate::Command) -> Result
         let name = team_of(view, app)?;
         if suspension(view, &name)?.is_some() {
             return refuse(Refusal::Suspended { name });
+        }
+    }
+    Ok(())
+}
+
+/// Refuses the `events` of a command if they create an app in a suspended team, such as the server of an add-on that was requested
+/// before. An operator may still start an app that exists, as an export does.
+pub(crate) fn check_new_apps(
+    before: &dyn View,
+    after: &dyn View,
+    events: &[Logged],
+) -> Result<(), Stop<Refusal>> {
+    for event in events {
+        if let Logged::Apps(apps::Event::Set { name: app, .. }) = event
+            && apps::get(before, app)?.is_none()
+        {
+            let name = team_of(after, app)?;
+            if suspension(after, &name)?.is_some() && has_safeguards(after)? {
+                return refuse(Refusal::Suspended { name });
+            }
         }
     }
     Ok(())

@@ -9,6 +9,8 @@ use std::str::FromStr;
 
 /// The feature level from which the log has teams.
 pub const FEATURE_LEVEL: u32 = 11;
+/// The feature level from which a suspended team gets no new apps, and the site's objects cannot use a team's secret.
+pub(super) const SAFEGUARDS_FEATURE_LEVEL: u32 = 13;
 /// The team that owns everything that no other team owns. It always exists and has no quota.
 pub const DEFAULT: &str = "default";
 /// The owner of what deleted teams have left behind, such as data directories. No team can have this name.

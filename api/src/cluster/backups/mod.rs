@@ -20,6 +20,7 @@ use http::{HeaderValue, header};
 use onward_node::alarms::ServerAlarm;
 use onward_node::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
 use onward_statemachine::NodeId;
+use onward_statemachine::access::Action;
 use onward_statemachine::recovery;
 use std::io;
 use tokio_util::sync::CancellationToken;
@@ -36,7 +37,7 @@ endpoints! {
 
     /// Download a consistent, checksummed backup of the cluster state (a file without a trailer is truncated)
     CLUSTER_BACKUP => backup,
-        Only(Read, Backup), query<Now>, answer_bytes;
+        Only(Read, Backup), audited(Action::ClusterBackup), query<Now>, answer_bytes;
 }
 
 query! {

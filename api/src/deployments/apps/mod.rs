@@ -135,7 +135,12 @@ impl HistoryObject for Name {
         (Kind::App, self.0.as_bytes().into())
     }
     fn is_affected_by(&self, event: &Logged) -> bool {
-        app_of(event) == Some(self)
+        match event {
+            Logged::Access(onward_statemachine::access::Event::DataAccessed(access)) => {
+                access.app() == Some(&self.0)
+            }
+            _ => app_of(event) == Some(self),
+        }
     }
     fn lifetime(&self, view: &dyn View) -> Result<Option<Life>, Fault> {
         Ok(apps::get(view, self)?.map(|app| (app.created, None)))

@@ -22,6 +22,7 @@ use crate::wire::operations::Receipt;
 use download::{DownloadBackup, download};
 use import::{import, recover};
 use onward_statemachine::NodeId;
+use onward_statemachine::access::Action;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
@@ -158,7 +159,7 @@ endpoints! {
         Named(Write, App), writes, body<Restore>, answer<Receipt>;
 
     /// Download a backup of an app's data, as a gzip-compressed tar archive
-    APP_BACKUP_GET => download, Named(Write, App), query<DownloadBackup>, document("application/octet-stream");
+    APP_BACKUP_GET => download, Named(Write, App), audited(Action::AppDownload), query<DownloadBackup>, document("application/octet-stream");
     /// Test whether a backup of an add-on restores
     APP_BACKUP_VERIFY => verify, Named(Write, App), writes, answer<Receipt>;
     /// Delete a backup of an app's data

@@ -15,6 +15,7 @@ use crate::server::request::{Fresh, Params, Path};
 use crate::wire::commands::{FromCommand, ToCommand};
 use axum::extract::{FromRequestParts, Request, WebSocketUpgrade};
 use onward_node::Within;
+use onward_statemachine::access::Action;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::instances::{self, Ordinal};
 use onward_statemachine::deployments::{addons, data, releases};
@@ -39,11 +40,11 @@ endpoints! {
 
     /// Run a command in an app over WebSocket (text messages carry JSON; binary messages carry input and output)
     APP_EXEC => exec,
-        Named(Write, App), query<Where>, websocket<ToCommand, FromCommand>;
+        Named(Write, App), audited(Action::Exec), query<Where>, websocket<ToCommand, FromCommand>;
 
     /// Connect to an app's port over WebSocket (uses the exec protocol without the `start` message)
     APP_CONNECT => connect,
-        Named(Write, App), query<WhichPort>, websocket<ToCommand, FromCommand>;
+        Named(Write, App), audited(Action::Connect), query<WhichPort>, websocket<ToCommand, FromCommand>;
 }
 
 query! {

@@ -2,6 +2,7 @@
 
 use crate::convert::Convert;
 use crate::server::app::App;
+use crate::server::cut_off;
 use crate::wire::commands::{ERRORS, FromCommand, OUTPUT, ToCommand};
 use axum::extract::ws::{Message, WebSocket};
 use futures::stream::{SplitSink, SplitStream};
@@ -18,7 +19,7 @@ const START: Duration = Duration::from_secs(30);
 /// The keep-alive interval of an idle connection, so that nothing on the way closes it; also how soon a token's
 /// revocation takes effect.
 pub(super) const ALIVE: Duration = Duration::from_secs(15);
-const REVOKED: &str = "the token used for this connection is no longer valid: it was revoked or has expired, or its team is suspended";
+const REVOKED: &str = "the token used for this connection is no longer valid: it was revoked or has expired, its team is suspended, or the server is cut off from the cluster";
 
 /// Runs one command for the client of the socket, on this server or on an agent.
 pub(super) async fn serve(app: &App, name: Name, within: Within, agent: Option<NodeId>, socket: WebSocket) {
@@ -72,7 +73,7 @@ async fn carry(
 
 /// Returns once the caller is no longer authorized.
 pub(super) async fn revoked(app: &App) {
-    while app.session.is_good() {
+    while app.session.is_good() && cut_off::check(app, &app.session).is_ok() {
         tokio::time::sleep(ALIVE).await;
     }
 }

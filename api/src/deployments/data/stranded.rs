@@ -1,6 +1,7 @@
 //! `/v1/nodes/{node}/data`: the check that precedes taking a node out of service, and moving its data away.
 
 use crate::convert::time;
+use crate::server::access::Kind;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
@@ -196,7 +197,8 @@ async fn propose_once_active(app: &App, actor: &Actor, command: Command) -> Resu
 
 async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> Answer {
     let found = app.read(read.fresh, |view| {
-        let stranded = data::stranded(view, &BTreeSet::from([NodeId(node)]))?;
+        let mut stranded = data::stranded(view, &BTreeSet::from([NodeId(node)]))?;
+        stranded.retain(|data| view.may_read(Kind::App, data.app.0.as_bytes()));
         let apps = stranded.into_iter().map(|data| StrandedApp {
             app: data.app.0,
             running: data.is_running,
@@ -207,7 +209,11 @@ async fn list(app: App, Path(node): Path<u64>, Params(read): Params<Read>) -> An
         let deleted = data::deleted_apps_on(view, NodeId(node))?;
         Ok(NodeData {
             apps: apps.collect(),
-            deleted_apps: deleted.into_iter().map(|app| app.0).collect(),
+            deleted_apps: deleted
+                .into_iter()
+                .map(|app| app.0)
+                .filter(|app| view.may_read(Kind::App, app.as_bytes()))
+                .collect(),
         })
     });
     found.await?.answer()

@@ -5,6 +5,7 @@ use super::{END, NEXT, TIMES, start, written};
 use crate::convert::time;
 use crate::server::app::App;
 use crate::server::problem::{self, CURSOR_INVALID, NOT_FOUND, ROUTE_NOT_FOUND};
+use crate::server::streams::StreamPermit;
 use crate::wire::Problem;
 use crate::wire::rollouts::{LogPart, Written};
 use http::StatusCode;
@@ -15,7 +16,6 @@ use onward_statemachine::deployments::{builds, jobs};
 use onward_statemachine::{Millis, NodeId};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 
 /// How long to wait at the end of all outputs before looking again.
@@ -47,7 +47,7 @@ pub(super) struct Following {
     turn: usize,
     /// Whether the final part was sent.
     ended: bool,
-    _permit: OwnedSemaphorePermit,
+    _permit: StreamPermit,
 }
 
 impl Drop for Following {

@@ -30,6 +30,7 @@ impl ConvertFrom<pushes::Event> for Event {
                 reference,
                 commit: to.map(|it| it.to_string()),
             },
+            pushes::Event::WebhookRotated { .. } => Event::WebhookRotated { app },
             pushes::Event::Dropped { .. } => Event::Dropped { app },
         }
     }

@@ -55,7 +55,7 @@ pub(super) async fn upload(app: App, Path(name): Path<String>, mut headers: Head
     let name = repository_name(&name);
     check_app(&app, &name).await?;
     let fetch = app.git.fetch(&app.session, name, app.stream_permit()?).await?;
-    let sender = own_token(&app.session).map_or(Sender::Trusted, |token| Sender::Token(token.to_owned()));
+    let sender = own_token(&app.session).map_or(Sender::Trusted, |_| Sender::of(Some(&app.session)));
     let max = app.dependencies.limits.large_body_bytes;
     let request = read_body(&headers, body, &app, &sender, max).await?;
     Ok(fetch.upload(&headers, request.into()).await?)

@@ -3,7 +3,7 @@
 
 use crate::certificates;
 use crate::deployments::missing;
-use crate::server::answer::Answer;
+use crate::server::answer::{Answer, Done};
 use crate::server::app::App;
 use crate::server::problem::{BODY_INVALID, HOOK_SIGNATURE, NOT_FOLLOWING, NOT_READY, Problem};
 use crate::server::receiving::{Sender, read_body};
@@ -37,7 +37,11 @@ const DELIVERIES: [&str; 5] = [
 ];
 
 async fn secret(app: &App, name: &Name, created: Revision) -> Result<String, Problem> {
-    let secret = certificates::of(app)?.keys().hook_secret(name, created).await;
+    let since = app
+        .dependencies
+        .reader
+        .read(|view| pushes::webhook_since(view, name, created));
+    let secret = certificates::of(app)?.keys().hook_secret(name, since).await;
     secret.map_err(|why| NOT_READY.because(why))
 }
 
@@ -49,7 +53,7 @@ fn not_following(name: &Name) -> Problem {
 }
 
 /// Whether a push concerns an app, or one of its environments.
-fn is_concerned(spec: &apps::Spec) -> bool {
+pub(crate) fn is_concerned(spec: &apps::Spec) -> bool {
     spec.watches()
         || spec
             .delivery
@@ -74,6 +78,21 @@ pub(super) async fn get(app: App, Path(name): Path<String>) -> Answer {
             secret,
         })
         .answer()
+}
+
+pub(super) async fn rotate(app: App, Path(name): Path<String>, call: Call) -> Answer {
+    replace_secret(&app, call, Name(name)).await?.answer()
+}
+
+pub(crate) async fn replace_secret(app: &App, call: Call, name: Name) -> Result<Done, Problem> {
+    // The new secret derives from the newest seed, which must not be one that earlier keys reveal.
+    let prepared = certificates::of(app)?.keys().prepare().await;
+    prepared.map_err(|why| NOT_READY.because(why))?;
+    app.propose(
+        call,
+        Command::Pushes(pushes::Command::RotateWebhook { app: name }),
+    )
+    .await
 }
 
 pub(super) async fn post(app: App, Path(name): Path<String>, headers: HeaderMap, body: Body) -> Answer {

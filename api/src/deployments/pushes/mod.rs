@@ -2,7 +2,7 @@
 
 mod convert;
 mod git;
-mod hook;
+pub(crate) mod hook;
 
 use crate::server::endpoints::endpoints;
 use crate::server::problem::codes;
@@ -26,6 +26,10 @@ endpoints! {
     /// Get an app's webhook secret
     HOOK_GET => hook::get,
         Named(Write, App), answer<Hook>;
+
+    /// Replace an app's webhook secret
+    HOOK_ROTATE => hook::rotate,
+        Named(Write, App), writes, done;
 
     /// Receive a signed webhook from GitHub, Gitea, Forgejo or GitLab
     HOOK_POST => hook::post,

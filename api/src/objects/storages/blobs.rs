@@ -94,7 +94,9 @@ async fn put(
     let (oid, tid) = (oid_of("oid", &oid)?, tid_of("tid", &tid)?);
     let storage = named(&app, &name).await?;
     let upload = store(&app)?.receive(UploadHeader::default()).await?;
-    let (digest, size) = receive(upload, body).await.map_err(|(problem, _)| problem)?;
+    let (digest, size) = receive(upload, body, |_| Ok(()))
+        .await
+        .map_err(|(problem, _)| problem)?;
     let hold = files::Command::Hold {
         holder: objects::blob_holder(storage, digest),
         digest,

@@ -19,6 +19,7 @@ use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, header};
 use import::Upload;
+use onward_statemachine::access::Action;
 use onward_statemachine::objects::{self, Command, Refusal, Reply as ObjectsReply, Tid};
 use onward_statemachine::{Command as AnyCommand, Millis, Reply};
 use std::net::SocketAddr;
@@ -69,7 +70,7 @@ endpoints! {
 
     /// Export a storage as a `Data.fs` file
     STORAGE_EXPORT => export,
-        Named(Read, Storage), query<Read>, answer_bytes;
+        Named(Read, Storage), audited(Action::StorageExport), query<Read>, answer_bytes;
 }
 
 async fn programs(app: App) -> Answer {

@@ -11,6 +11,7 @@ mod operations;
 mod orphans;
 mod plan;
 mod provision;
+mod rotation;
 mod service;
 pub(crate) mod store;
 mod upgrade;

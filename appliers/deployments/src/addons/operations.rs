@@ -77,13 +77,14 @@ impl Operations {
         let reason = match operation.commands().await {
             Ok(commands) => match pass.propose(Command::Batch(commands)).await? {
                 Outcome::Accepted { .. } => return Ok(()),
-                // Only the app's team can make room in its quota.
+                Outcome::Refused { refusal, .. } if refusal.is_temporary() => {
+                    return Err(CallError::transient(refusal));
+                }
                 Outcome::Refused {
-                    refusal: Refusal::Teams(refusal),
+                    refusal: Refusal::Batch { refusal, .. },
                     ..
                 } => refusal.to_string(),
-                Outcome::Refused { refusal, .. } if is_invalid_spec(&refusal) => refusal.to_string(),
-                Outcome::Refused { refusal, .. } => return Err(CallError::transient(refusal)),
+                Outcome::Refused { refusal, .. } => refusal.to_string(),
             },
             Err(reason) => reason,
         };
@@ -219,14 +220,6 @@ pub(crate) fn delete_copy(pass: &Pass, app: &apps::Name, copy: &data::Directory)
 
 fn give_up(app: &apps::Name) -> Command {
     Command::AppData(data::Command::GiveUp { app: app.clone() })
-}
-
-/// Whether the options have made the service app invalid.
-fn is_invalid_spec(refusal: &Refusal) -> bool {
-    match refusal {
-        Refusal::Batch { refusal, .. } => is_invalid_spec(refusal),
-        _ => matches!(refusal, Refusal::Apps(apps::Refusal::Container { .. })),
-    }
 }
 
 /// A refusal is an error, so that the task is not repeated without a delay.
@@ -406,7 +399,7 @@ impl Operation<'_> {
             hook = hook.env(name, value);
         }
         hook.output().await.map_err(|how| {
-            let how = redact(&how, url).replace(&credentials.password, REDACTED);
+            let how = credentials.redact(&redact(&how, url));
             format!("the hook's `{verb}` failed: {how}")
         })
     }

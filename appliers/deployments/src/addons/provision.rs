@@ -2,7 +2,7 @@
 
 use super::hook::{AddonHook, default_image, parse_variables};
 use super::host::HookInput;
-use super::operations::{Operation, REDACTED, new_credentials};
+use super::operations::{Operation, new_credentials};
 use super::service::{
     allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
     schedule_backups, set_recovery, source,
@@ -161,6 +161,7 @@ impl Operation<'_> {
             allow_physical_backups(&mut spec);
         }
         apply_options(&mut spec, self.options());
+        self.mark_password(&mut spec);
         Ok(spec)
     }
 
@@ -190,6 +191,7 @@ impl Operation<'_> {
         let wanted = self.updated(hook, wanted)?;
         let mut configured = running.clone();
         apply_options(&mut configured, self.options());
+        self.mark_password(&mut configured);
         if configured == running {
             if wanted == row.spec {
                 return Ok(None);
@@ -263,6 +265,9 @@ impl Operation<'_> {
     ) -> Result<Vec<Command>, String> {
         // The service app has its own copy of a hook that this server lacks.
         let hook = self.hook().ok();
+        if let Some(commands) = self.begin_rotation(service, hook.as_ref())? {
+            return Ok(commands);
+        }
         if let Some(hook) = &hook {
             self.check_options(hook, service.is_external())?;
             if let Some(commands) = self.dissolve(service).await? {
@@ -279,6 +284,7 @@ impl Operation<'_> {
             }
         }
         let stored = self.credentials(service)?;
+        self.rotate(service, &stored).await?;
         let output = if service.is_external() {
             self.run_external("ensure", service, &stored).await?
         } else {
@@ -287,6 +293,7 @@ impl Operation<'_> {
         };
         let credentials = Credentials {
             variables: parse_variables(&output)?,
+            old_password: None,
             ..stored.clone()
         };
         let is_changed = credentials != stored;
@@ -295,6 +302,9 @@ impl Operation<'_> {
         } else {
             Vec::new()
         };
+        if self.due_rotation(&credentials).is_some() {
+            return Ok(commands);
+        }
         if self.is_upgraded()
             && self.row.state == State::Creating
             && hook.is_some_and(|hook| hook.supports("probe"))
@@ -355,9 +365,7 @@ impl Operation<'_> {
             tokio::time::timeout(TIMEOUT, self.node.run_hook(self.pass, &service.app, words, input)).await;
         let exit = ran.map_err(|_| format!("it timed out after {} s", TIMEOUT.as_secs()))??;
         if exit.status != 0 {
-            return Err(exit
-                .describe()
-                .replace(&self.credentials(service)?.password, REDACTED));
+            return Err(self.credentials(service)?.redact(&exit.describe()));
         }
         Ok(String::from_utf8_lossy(&exit.output).into_owned())
     }

@@ -1,5 +1,6 @@
 //! What a runner learns about add-ons: whether they are ready, and the variables that they provide.
 
+use super::operations::REDACTED;
 use super::plan::is_retried;
 use onward_node::{CallError, Unsealed};
 use onward_runner::{AddonReadiness, private_name};
@@ -21,6 +22,12 @@ pub(super) struct Credentials {
     /// By which the members of a replicated database recognize each other. The app does not get it.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(super) group_password: String,
+    /// The request for a rotation that `password` answers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) rotation: Option<Revision>,
+    /// The password that the server may still have, until `ensure` has succeeded with the new one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) old_password: Option<String>,
 }
 
 impl Credentials {
@@ -30,17 +37,25 @@ impl Credentials {
     }
 
     /// The variables that every verb of a hook gets.
-    pub(super) fn of_hook(&self, service: &Service) -> [(&'static str, String); 3] {
+    pub(super) fn of_hook(&self, service: &Service) -> Vec<(&'static str, String)> {
         let mode = if service.is_external() {
             "external"
         } else {
             "managed"
         };
-        [
+        let mut variables = vec![
             ("ADDON_MODE", mode.to_owned()),
             ("ADDON_NAME", service.database.clone()),
             ("ADDON_PASSWORD", self.password.clone()),
-        ]
+        ];
+        variables.extend(self.old_password.clone().map(|old| ("ADDON_OLD_PASSWORD", old)));
+        variables
+    }
+
+    /// Replaces the passwords in the output of a hook.
+    pub(super) fn redact(&self, text: &str) -> String {
+        let passwords = self.old_password.iter().chain([&self.password]);
+        passwords.fold(text.to_owned(), |text, password| text.replace(password, REDACTED))
     }
 }
 
@@ -233,6 +248,7 @@ impl Sources {
                 env.extend(
                     credentials
                         .of_hook(service)
+                        .into_iter()
                         .map(|(name, value)| (name.to_owned(), value)),
                 );
                 if service.is_external() {

@@ -21,7 +21,9 @@ use onward_servers_ingress::POLL_INTERVAL;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{builds, data, releases};
 use onward_statemachine::files::Digest;
-use onward_statemachine::{Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system};
+use onward_statemachine::{
+    Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system, teams,
+};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -105,6 +107,17 @@ impl ReplicaLink {
         })
     }
 
+    async fn unseal(
+        &self,
+        names: Vec<String>,
+        reader: String,
+    ) -> Result<BTreeMap<String, Unsealed>, CallError> {
+        let secrets = self.secrets.as_ref().ok_or_else(|| {
+            CallError::permanent("this server has no sealing key to decrypt secrets; run `onward secure`")
+        })?;
+        secrets.read(names, reader).await
+    }
+
     fn build_attempt(&self, app: &Name, build: builds::Number) -> Receipt {
         match self.reader.read(|view| builds::get(view, app, build)) {
             Some(row) if row.state == (builds::State::Running { node: self.node }) => {
@@ -116,6 +129,18 @@ impl ReplicaLink {
             )),
         }
     }
+}
+
+/// Refuses the secrets that the team of an app may no longer have.
+fn check_owners(reader: &dyn Reader, app: &Name, secrets: &[String]) -> Result<(), CallError> {
+    for secret in secrets {
+        if let Some(team) = reader.read(|view| teams::withholder(view, app, secret)) {
+            return Err(CallError::permanent(format!(
+                "app `{app}` cannot use secret `{secret}`, which belongs to team `{team}`; give the app a secret of its own team"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Waits for the replica. Unlike a barrier, this does not fail when clients overload the node with reads.
@@ -186,15 +211,13 @@ impl Link for ReplicaLink {
         self.proposer.now()
     }
 
-    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
-        match &self.secrets {
-            Some(secrets) => secrets.read(names, reader),
-            None => Box::pin(async {
-                Err(CallError::permanent(
-                    "this server has no sealing key to decrypt secrets; run `onward secure`",
-                ))
-            }),
-        }
+    fn secrets(&self, app: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
+        Box::pin(async move {
+            check_owners(&*self.reader, &app, &names)?;
+            let values = self.unseal(names.clone(), reader).await?;
+            // The values are at least as new as the record of the read, which the first look may not have been.
+            check_owners(&*self.reader, &app, &names).map(|()| values)
+        })
     }
 
     fn addon_variables(
@@ -209,7 +232,7 @@ impl Link for ReplicaLink {
             let secrets = if names.is_empty() {
                 BTreeMap::new()
             } else {
-                self.secrets(names, reader).await?
+                self.unseal(names, reader).await?
             };
             sources.variables(&secrets, host.as_deref())
         })

@@ -22,9 +22,10 @@ use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode};
 use http_body_util::Full;
 use onward_access::visitors::{CALLBACK_PATH, Issuer, Visitor, audience};
 use onward_access::{hash_digits, new_secret};
+use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::{AuthMode, Name};
 use percent_encoding::{NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -46,16 +47,31 @@ struct Session {
 /// Verifies the tokens of one issuer.
 pub(crate) struct Verifier {
     issuer: Issuer,
+    /// The visitors whose sign-ins from before a time have ended, by `email:ADDRESS` or `subject:ID`.
+    signed_out: BTreeMap<String, Millis>,
     /// By token. Verifying a signature costs more than proxying a request.
     sessions: Mutex<HashMap<String, Arc<Session>>>,
 }
 
 impl Verifier {
+    fn is_signed_out(&self, visitor: &Visitor) -> bool {
+        let email = visitor
+            .email
+            .as_ref()
+            .map(|it| format!("email:{}", it.to_ascii_lowercase()));
+        let mut names = email.into_iter().chain([format!("subject:{}", visitor.sub)]);
+        names.any(|name| {
+            self.signed_out
+                .get(&name)
+                .is_some_and(|at| visitor.iat <= at.0 / 1000)
+        })
+    }
+
     fn session(&self, host: &str, token: &str, browser: &str) -> Option<Arc<Session>> {
         let sessions = || self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
         let cached = sessions().get(token).cloned();
         let session = cached.or_else(|| {
-            let visitor = self.issuer.verify(token)?;
+            let visitor = self.issuer.verify(token).filter(|it| !self.is_signed_out(it))?;
             let session = Arc::new(Session {
                 headers: credentials::identity(&visitor, token),
                 visitor,
@@ -161,12 +177,17 @@ fn next_path<B>(request: &Request<B>) -> String {
 }
 
 impl Ingress {
-    /// Sets the issuer of visitors' tokens, or `None` if the site has no single sign-on.
-    pub fn trust(&self, issuer: Option<Issuer>) {
+    /// Sets the issuer of visitors' tokens, or `None` if the site has no single sign-on, and the visitors who were signed out.
+    pub fn trust(&self, issuer: Option<Issuer>, signed_out: &BTreeMap<String, Millis>) {
         let verifier = &self.shared.verifier;
-        if Option::as_ref(&verifier.get()).map(|it| &it.issuer) != issuer.as_ref() {
-            let sessions = Mutex::default();
-            verifier.set(issuer.map(|issuer| Verifier { issuer, sessions }));
+        let present = verifier.get();
+        let present = Option::as_ref(&present).map(|it| (&it.issuer, &it.signed_out));
+        if present != issuer.as_ref().map(|issuer| (issuer, signed_out)) {
+            verifier.set(issuer.map(|issuer| Verifier {
+                issuer,
+                signed_out: signed_out.clone(),
+                sessions: Mutex::default(),
+            }));
         }
     }
 

@@ -53,7 +53,7 @@ async fn protected() -> Bed {
             ..routes(1, port)
         }),
     );
-    bed.ingress.trust(Some(signer("key").issuer));
+    bed.ingress.trust(Some(signer("key").issuer), &Default::default());
     bed
 }
 
@@ -159,9 +159,10 @@ async fn a_token_works_only_for_its_host_browser_and_time() {
             "{header:?}"
         );
     }
-    bed.ingress.trust(Some(signer("another key").issuer));
+    bed.ingress
+        .trust(Some(signer("another key").issuer), &Default::default());
     assert_eq!(send(&bed, "GET /", &[("cookie", &cookie)]).await.0, 401);
-    bed.ingress.trust(None);
+    bed.ingress.trust(None, &Default::default());
     assert_eq!(send(&bed, "GET /", &[("cookie", &cookie)]).await.0, 503);
     assert_eq!(send(&bed, "GET /news", &[("cookie", &cookie)]).await.0, 200);
 }

@@ -39,7 +39,8 @@ async fn a_request_that_fails_sign_in_is_no_load() {
             ..asleep()
         }),
     );
-    bed.ingress.trust(Some(sign_in::signer("key").issuer));
+    bed.ingress
+        .trust(Some(sign_in::signer("key").issuer), &Default::default());
     assert_eq!(sign_in::send(&bed, "GET /", &[]).await.0, 401);
     assert_eq!(bed.ingress.shared.reach.meter.loads(), Default::default());
 

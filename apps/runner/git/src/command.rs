@@ -86,7 +86,7 @@ pub(super) const OUTPUT_BYTES_MAX: usize = 32 << 20;
 const ALLOCATION_MAX: &str = "512m";
 
 /// How git is run on this node.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct GitCli {
     home: PathBuf,
     /// Logins for https.

@@ -53,6 +53,9 @@ use upstream::cache_key;
 /// The directory of the caches, within the node's directory for apps.
 pub const DIRECTORY: &str = "git";
 
+/// Has a directory of caches for each team, named after its number.
+const TEAMS: &str = "teams";
+
 /// How long asking a repository for its refs may take.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long fetching a commit may take.
@@ -141,8 +144,21 @@ impl Git {
         }
     }
 
-    /// Removes the caches of all other repositories, and the mirrors of deleted hosted repositories.
-    pub async fn keep_only(&self, repositories: &BTreeSet<Upstream>) {
+    /// The same logins, with the caches of the team that has this number. The names of apps and of secrets pass to other teams,
+    /// and a cache gives every commit in it to whoever knows the ID.
+    pub fn of_team(&self, number: u32) -> Git {
+        Git {
+            folder: self.folder.join(TEAMS).join(number.to_string()),
+            cli: self.cli.clone(),
+            users: self.users.clone(),
+            hosted: self.hosted.clone(),
+            locks: Arc::clone(&self.locks),
+            login_secret: self.login_secret.clone(),
+        }
+    }
+
+    /// Removes the caches of all other repositories and teams, and the mirrors of deleted hosted repositories.
+    pub async fn keep_only(&self, repositories: &BTreeSet<Upstream>, teams: &BTreeSet<u32>) {
         if let Some(hosted) = &self.hosted {
             hosted.prune().await;
         }
@@ -153,6 +169,20 @@ impl Git {
                     .map(|login| name(&cache_key(&it.url, login)))
             })
             .collect();
+        self.remove_others(&kept).await;
+        for entry in std::fs::read_dir(self.folder.join(TEAMS))
+            .into_iter()
+            .flatten()
+            .flatten()
+        {
+            match entry.file_name().to_string_lossy().parse() {
+                Ok(number) if teams.contains(&number) => self.of_team(number).remove_others(&kept).await,
+                _ => drop(tokio::fs::remove_dir_all(entry.path()).await),
+            }
+        }
+    }
+
+    async fn remove_others(&self, kept: &BTreeSet<String>) {
         let mut entries = match tokio::fs::read_dir(&self.folder).await {
             Ok(entries) => entries,
             Err(_) => return,

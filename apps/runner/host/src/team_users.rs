@@ -1,9 +1,9 @@
-//! Gives each team a Unix user, a `/tmp` and a control group of its own.
+//! Gives each team a Unix user, temporary directories and a control group of its own.
 
 use crate::cgroups::{Cgroups, Limits};
 use crate::files::write_in_place;
-use crate::private_tmp;
 use crate::user::{Mount, User, UserError};
+use crate::{environment, private_tmp};
 use nix::unistd::{Gid, Group, Uid, User as Entry};
 use serde::{Deserialize, Serialize};
 use std::fs;
@@ -62,12 +62,10 @@ impl TeamUsers {
             let (user, mounts) = match uid {
                 Some(uid) => {
                     let (user, mut mounts) = create(&team.name, uid, &directory)?;
-                    mounts.extend(private_tmp::prepare(
-                        &directory,
-                        team.number,
-                        uid,
-                        &[&directory, &data],
-                    )?);
+                    let programs = Vec::from_iter(std::env::split_paths(&environment::path()));
+                    let kept = [&directory, &data].into_iter().chain(&programs);
+                    let kept = Vec::from_iter(kept.map(PathBuf::as_path));
+                    mounts.extend(private_tmp::prepare(&directory, team.number, uid, &kept)?);
                     (user, mounts)
                 }
                 None => (default, Vec::new()),
@@ -103,7 +101,7 @@ async fn try_mounts(user: &User) -> bool {
     if let Err(why) = &tried {
         tracing::warn!(
             why,
-            "teams share /tmp, and their users have no entry in /etc/passwd, which programs such as PostgreSQL require; \
+            "teams share /tmp, /var/tmp and /dev/shm, and their users have no entry in /etc/passwd, which programs such as PostgreSQL require; \
              allow user namespaces, or create an account named `onward-TEAM` for each team's user ID"
         );
     }

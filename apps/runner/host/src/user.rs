@@ -27,8 +27,12 @@ use std::sync::Arc;
 const DEFAULTS: [&str; 2] = ["onward-apps", "nobody"];
 /// The capability to listen on ports below 1024, which apps keep where the server has it.
 const NET_BIND_SERVICE: u64 = 1 << 10;
-/// Mounts each file over the path that follows it, and runs the command after `--`.
-const MOUNT: &str = r#"while [ "$1" != -- ]; do PATH=/usr/bin:/bin mount -n --rbind "$1" "$2" || exit; shift 2; done; shift; exec "$@""#;
+/// Mounts each file, or a new [`TMPFS`], over the path that follows it, and runs the command after `--`.
+const MOUNT: &str = r#"while [ "$1" != -- ]; do
+    case $1 in tmpfs) how='-t tmpfs -o nosuid,nodev' ;; *) how=--rbind ;; esac
+    PATH=/usr/bin:/bin mount -n $how "$1" "$2" || exit; shift 2
+done; shift; exec "$@""#;
+pub(crate) const TMPFS: &str = "tmpfs";
 /// Joins the control group of each `cgroup.procs` file, and runs the command after `--`.
 const JOIN: &str = r#"while [ "$1" != -- ]; do echo 0 >"$1" || exit; shift; done; shift; exec "$@""#;
 pub const HOSTS: &str = "/etc/hosts";

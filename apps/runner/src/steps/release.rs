@@ -307,7 +307,7 @@ impl Releaser {
                 .map_err(Failure::transient)?;
             let secrets = &self
                 .programs
-                .container_secrets(&spec, format!("app/{}", code.app))
+                .container_secrets(code.app, &spec, format!("app/{}", code.app))
                 .await?;
             let wanted = MountRequest {
                 app: code.app,

@@ -232,7 +232,7 @@ pub(super) async fn request(
 }
 
 /// The rollout that the servers started for an add-on that was requested at `revision`.
-async fn rollout_after(client: &Client, app: &str, revision: u64) -> Result<Option<u64>> {
+pub(super) async fn rollout_after(client: &Client, app: &str, revision: u64) -> Result<Option<u64>> {
     let newest = client
         .rollout_list(
             app,

@@ -4,6 +4,7 @@ mod dumps;
 mod lifecycle;
 mod members;
 mod options;
+mod password;
 mod restore;
 mod upgrade;
 
@@ -53,6 +54,11 @@ commands! {
             "addon set shop postgres --unset max_connections",
         ])]
         Set(lifecycle::Set) => lifecycle::set,
+        /// Change the password of an add-on, and deploy its app with the new one
+        ///
+        /// A managed server restarts. The app cannot open new connections until its deploy has finished.
+        #[command(after_help = examples!["addon rotate-password shop postgres"])]
+        RotatePassword(password::Rotate) => password::rotate,
         /// Delete an add-on with its data and backups
         #[command(visible_alias = "rm", alias = "delete", after_help = examples!["addon remove shop redis"])]
         Remove(lifecycle::Remove) => lifecycle::remove,

@@ -194,8 +194,8 @@ impl Link for Connection {
         Box::pin(self.call(|link| link.task_files(app)))
     }
 
-    fn secrets(&self, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
-        Box::pin(self.call(|link| link.secrets(names, reader)))
+    fn secrets(&self, app: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
+        Box::pin(self.call(|link| link.secrets(app, names, reader)))
     }
 
     fn retention(&self, builds_kept: usize) -> Call<'_, Retention> {

@@ -14,6 +14,7 @@ mod catalog;
 mod certificates;
 mod cluster;
 pub(crate) mod commands;
+mod credentials;
 mod disk_keys;
 pub(crate) mod files;
 pub(crate) mod history;

@@ -17,6 +17,12 @@ impl Client {
         self.call(call.json(&Value::from(value))).await
     }
 
+    /// As [`Client::secret_put`], for a secret of a team that the caller is not a member of.
+    pub async fn secret_put_for_team(&self, name: &str, team: &str, value: Vec<u8>) -> Done {
+        let call = SECRET_PUT.with(&[&name])?.query("team", team);
+        self.call(call.json(&Value::from(value))).await
+    }
+
     /// Retrieves the value of a secret, which the event log records.
     pub async fn secret_reveal(&self, name: &str) -> Answer<Revealed> {
         self.call(SECRET_REVEAL.with(&[&name])?).await

@@ -277,6 +277,24 @@ pub enum Event {
     KeysRenewed {},
     /// All sign-ins to apps were ended, because a person was revoked.
     VisitorsSignedOut {},
+    /// A token was assigned to a person.
+    PersonAssigned {
+        name: String,
+        person: String,
+    },
+    /// One person's sign-ins to apps were ended. Each visitor is `email:ADDRESS` or `subject:ID`.
+    PersonSignedOut {
+        visitors: Vec<String>,
+    },
+    /// The actor was given access to data. The action is `exec`, `run`, `connect`, `app_download`, `cluster_backup` or
+    /// `storage_export`. `granted_at` is set if the access was granted earlier, while the cluster had no quorum.
+    DataAccessed {
+        action: String,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        name: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        granted_at: Option<Time>,
+    },
     /// These tokens were used for the first time in this hour.
     TokensUsed {
         names: Vec<String>,

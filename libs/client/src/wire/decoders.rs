@@ -2,11 +2,11 @@
 
 use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, alarms, app_data,
-    app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, disk_keys, files,
-    history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains, manifest, members,
-    netboot, netbox, networks, nodes, objects, offload, operations, pools, power, progress, provisioning,
-    pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages, summary, system,
-    teams, timeline, trash, upgrades, zones,
+    app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, credentials, disk_keys,
+    files, history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains, manifest,
+    members, netboot, netbox, networks, nodes, objects, offload, operations, pools, power, progress,
+    provisioning, pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages,
+    summary, system, teams, timeline, trash, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -103,6 +103,8 @@ stamped_decoders! {
     access::Ticket,
     access::Token,
     access::WhoAmI,
+    credentials::CredentialRotation,
+    credentials::Credentials,
     addons::Addons,
     app_data::Backups,
     app_data::Copies,
@@ -230,6 +232,7 @@ decoders! {
     access::Join,
     access::RenewKeys,
     access::Rules,
+    credentials::TokenOwner,
     access::Ticket,
     addons::AddonOptions,
     addons::Promote,

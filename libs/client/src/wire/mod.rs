@@ -21,6 +21,7 @@ pub mod certificates;
 pub mod cluster;
 pub mod commands;
 mod common;
+pub mod credentials;
 mod decoders;
 pub mod disk_keys;
 mod event;

@@ -46,4 +46,6 @@ pub enum Event {
     },
     /// A repository hosted by the cluster was removed.
     Dropped { app: String },
+    /// The app's webhook secret was replaced.
+    WebhookRotated { app: String },
 }

@@ -10,14 +10,17 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 
 const DEPTH_MAX: usize = 128;
-/// How much aliases may add to the size of a file's values.
-const EXPANSION_MAX: usize = 256 << 20;
+/// The memory for a file's values: a fixed amount, and more for each byte of the file. Only aliases can exceed that.
+const BUDGET: usize = 32 << 20;
+const BUDGET_PER_BYTE: usize = 256;
+/// The memory of a mapping with one entry.
+const MAPPING_BYTES: usize = 640;
 
 /// The documents of `text`. An empty document is `null`.
 pub(super) fn documents(text: &str) -> Result<Vec<Value>, Error> {
     let mut values = Vec::new();
     let mut tree = Tree::default();
-    let mut budget = EXPANSION_MAX + text.len() * size_of::<Value>();
+    let mut budget = BUDGET + text.len() * BUDGET_PER_BYTE;
     for event in Parser::new_from_str(text) {
         let document = values.len() + 1;
         let invalid = |message| Error {
@@ -172,7 +175,7 @@ impl<'a> Tree<'a> {
         if let Some(tag) = tag.filter(|tag| tag.to_string().starts_with('!')) {
             return Err(field.error(&format!("unknown YAML tag {tag}")));
         }
-        spend(budget, size_of::<Value>())?;
+        spend(budget, size_of::<Value>() + field.path.len())?;
         match &node.kind {
             Kind::Scalar { text, is_plain } => {
                 spend(budget, text.len())?;
@@ -197,6 +200,7 @@ impl<'a> Tree<'a> {
     }
 
     fn object(&self, entries: &[usize], field: &Field, budget: &mut usize) -> Result<Value, String> {
+        spend(budget, MAPPING_BYTES)?;
         let mut object = Map::new();
         for entry in entries.chunks_exact(2) {
             let Value::String(key) = self.value(entry[0], &field.key(), budget)? else {
@@ -227,13 +231,8 @@ impl<'a> Tree<'a> {
 }
 
 fn spend(budget: &mut usize, bytes: usize) -> Result<(), String> {
-    let exceeded = || {
-        format!(
-            "aliases expand to too much data (maximum {} MiB)",
-            EXPANSION_MAX >> 20
-        )
-    };
-    *budget = budget.checked_sub(bytes).ok_or_else(exceeded)?;
+    let left = budget.checked_sub(bytes);
+    *budget = left.ok_or("aliases expand to too much data for a file of this size")?;
     Ok(())
 }
 
@@ -320,5 +319,12 @@ mod tests {
             text += &format!("- &a{} [*a{level}, *a{level}]\n", level + 1);
         }
         assert!(read(&text).unwrap_err().contains("aliases expand"));
+        // These 65,536 mappings have little text, but take 40 MiB.
+        let mut text = "- &a0 {k: v}\n".to_owned();
+        for level in 0..15 {
+            text += &format!("- &a{} {{l: *a{level}, r: *a{level}}}\n", level + 1);
+        }
+        assert!(read(&text).unwrap_err().contains("aliases expand"));
+        assert!(read(&format!("[{}]", "{a: b},".repeat(100_000))).is_ok());
     }
 }

@@ -328,6 +328,12 @@ impl<'a> Loader<'a> {
             Some(directory) => directory.path()?,
             None => files.first().map_or(self.directory.clone(), |file| parent(file)),
         };
+        let sizes = self
+            .variables
+            .values
+            .iter()
+            .map(|(name, value)| size_of::<Node>() + name.len() + value.len());
+        self.variables.budget.spend(sizes.sum(), &entry.at)?;
         let outer = self.variables.values.clone();
         self.add_defaults(&base, paths(entry.get("env_file"))?, &entry.at)?;
         let model = self.model(&files, &base, &entry.at, depth + 1);

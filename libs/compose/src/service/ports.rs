@@ -169,6 +169,8 @@ impl Service<'_, '_> {
         if let Some(port) = http {
             self.spec["port"] = json!(port);
         }
+        let auth = extension.get("auth");
+        let has_sign_in = auth.as_text().is_some() || auth.entries().next().is_some();
         let mut seen = BTreeSet::new();
         for port in ports
             .iter()
@@ -187,6 +189,9 @@ impl Service<'_, '_> {
                 _ if !port.is_udp && !extension.get("ports").is_null() => continue,
                 _ if is_private(port) => format!(
                     "port {target} stays private, because it belongs to a database or a debugger; to publish it, add {how}"
+                ),
+                _ if !port.is_udp && has_sign_in => format!(
+                    "port {target} stays private, because it would bypass sign-in; to publish it to everyone, add {how}"
                 ),
                 _ if port.address.is_some() => format!(
                     "port {target} stays private, because it is bound to one address; to publish it, add `x-onward: {{protocol: http}}` or {how}"

@@ -132,7 +132,7 @@ impl Variables {
                 })?,
                 None => split_name(after),
             };
-            if rest == after {
+            if rest.len() == after.len() {
                 expanded.push('$');
                 text = after.strip_prefix('$').unwrap_or(after);
                 continue;

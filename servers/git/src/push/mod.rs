@@ -92,7 +92,7 @@ impl Push {
         self,
         updates: Vec<Update>,
         received: Result<Received, String>,
-        permit: OwnedSemaphorePermit,
+        permit: Vec<OwnedSemaphorePermit>,
     ) -> impl Stream<Item = Vec<u8>> {
         let (sender, receiver) = mpsc::channel(64);
         let has_sideband = self.has_sideband;

@@ -250,8 +250,8 @@ async fn save(mut pack: ByteStream, path: &Path, quota_left: Option<u64>) -> Res
     let size = size + rest.unwrap_or(0);
     Err(GitError::Refused(match quota_left {
         Some(left) if size <= PUSH_BYTES_MAX => format!(
-            "push too large: {size} bytes, but only {left} bytes of the cluster's file quota are left; remove files that \
-             are not needed, or raise the setting `files.quota_mib`"
+            "push too large: {size} bytes, but only {left} bytes are left of the team's storage quota or the cluster's file \
+             quota; remove files that are not needed, or raise the quota with `onward team set --storage` or `files.quota_mib`"
         ),
         _ => "push too large (maximum 1 GiB); push older commits first".to_owned(),
     }))

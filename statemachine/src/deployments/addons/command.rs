@@ -42,6 +42,8 @@ pub enum Command {
     },
     /// From feature level 12 on.
     Replication { id: Id, command: replication::Command },
+    /// Give the add-on a new password, and then roll out its app. From feature level 13 on.
+    RotatePassword { id: Id },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +65,8 @@ pub enum Report {
     OptionsRefused {
         reason: String,
     },
+    /// The hook cannot change the password. From feature level 13 on.
+    RotationRefused,
 }
 
 impl Properties for Command {
@@ -74,7 +78,7 @@ impl Properties for Command {
             | Command::Upgrade { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
             // A failover must work when the disks are nearly full.
-            Command::Replication { .. } => DiskEffect::Keeps,
+            Command::Replication { .. } | Command::RotatePassword { .. } => DiskEffect::Keeps,
         }
     }
 
@@ -88,6 +92,11 @@ impl Properties for Command {
                 report: Report::OptionsRefused { .. },
                 ..
             } => OPTIONS_FEATURE_LEVEL,
+            Command::RotatePassword { .. }
+            | Command::Report {
+                report: Report::RotationRefused,
+                ..
+            } => crate::access::INVENTORY_FEATURE_LEVEL,
             _ => DETECTION_FEATURE_LEVEL,
         }
     }
@@ -104,6 +113,7 @@ impl Needs for Command {
                 id,
                 command: replication::Command::SwitchOver { .. } | replication::Command::Promote { .. },
             }
+            | Command::RotatePassword { id }
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
@@ -167,6 +177,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             id: id.clone(),
             event: replication::decide(view, id, command)?,
         }],
+        Command::RotatePassword { id } => rotate_password(view, id)?,
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
@@ -277,6 +288,26 @@ fn change_version(
     ])
 }
 
+/// The add-on of a deleted app has a password too.
+fn rotate_password(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>> {
+    let Some(addon) = query::get(view, id)? else {
+        return refuse(Refusal::NotFound { id: id.clone() });
+    };
+    if addon.is_removing() {
+        return refuse(Refusal::Removing { id: id.clone() });
+    }
+    // A failure would be taken for one of the options, and end the upgrade.
+    if configuration(view, id)?.requested.is_some() {
+        return refuse(Refusal::Option(OptionError::Busy));
+    }
+    check_service_app_is_reachable(view, id)?;
+    let requested = Event::Requested {
+        id: id.clone(),
+        is_preview: addon.is_preview,
+    };
+    Ok(vec![requested, Event::RotationRequested { id: id.clone() }])
+}
+
 /// Why an add-on cannot be requested now, if it cannot.
 pub fn check_add(view: &dyn View, id: &Id) -> Result<Option<Refusal>, Fault> {
     match add(view, id) {
@@ -368,6 +399,7 @@ fn accept(view: &dyn View, id: &Id, requested: Revision, report: &Report) -> Res
             id: id.clone(),
             reason: bounded(reason, REASON_BYTES_MAX),
         },
+        (Report::RotationRefused, State::Creating, _) => Event::RotationRefused { id: id.clone() },
         (Report::Dropped, State::Removing { is_on_server: true }, _) => Event::Removing {
             id: id.clone(),
             is_on_server: false,

@@ -59,6 +59,14 @@ pub enum Event {
         options: Box<Options>,
         retired: Vec<replication::Retired>,
     },
+    /// The add-on is to get a new password before it is ready again.
+    RotationRequested {
+        id: Id,
+    },
+    /// Its hook cannot change the password.
+    RotationRefused {
+        id: Id,
+    },
 }
 
 impl Event {
@@ -75,6 +83,8 @@ impl Event {
             | Event::UpgradeRequested { id, .. }
             | Event::Replication { id, .. }
             | Event::Restored { id, .. }
+            | Event::RotationRequested { id }
+            | Event::RotationRefused { id }
             | Event::Removed { id } => id,
         }
     }
@@ -117,7 +127,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         RESTORED.delete(txn, &key);
     }
     evolve_options(txn, event)?;
+    super::password::evolve(txn, ctx, event)?;
     match event {
+        // The app's variables do not change.
+        Event::RotationRefused { .. } => DEPLOYS.delete(txn, &key),
         Event::OptionsRequested { .. }
         | Event::OptionsRefused { .. }
         | Event::UpgradeRequested { .. }
@@ -137,7 +150,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             RESTORED.put(txn, &key, &());
             replication::restore(txn, id, retired);
         }
-        Event::DeployRequested { .. } => DEPLOYS.put(txn, &key, &()),
+        Event::DeployRequested { .. } | Event::RotationRequested { .. } => DEPLOYS.put(txn, &key, &()),
         Event::Requested { is_preview, .. } => {
             row.state = State::Creating;
             row.is_preview = *is_preview;

@@ -9,13 +9,14 @@
 //! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data, which
 //! stays in the [trash](super::trash) for a period.
 //!
-//! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon replication` and `restored addons` tables.
-//! Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon passwords`, `addon replication` and
+//! `restored addons` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
 mod event;
 mod options;
+mod password;
 mod query;
 pub mod replication;
 mod types;
@@ -28,6 +29,7 @@ pub use options::{
     Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, RECOVERY_DAYS, Upgrade, configuration,
     lacks_replicas, parse_need,
 };
+pub use password::{Rotation, rotation};
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, has_variables, list, of_app, required, served_by, services};
 pub(crate) use types::TABLES;

@@ -101,6 +101,7 @@ pub(super) const RESTORED: Table<(Name, String), ()> = Table::new(keys::RESTORED
 
 pub(crate) const TABLES: Tables = &[
     &RESTORED,
+    &super::password::ROTATIONS,
     &ADDONS,
     &SERVICES,
     &DEPLOYS,

@@ -65,6 +65,11 @@ impl Agent {
         let version = self.registration.as_ref().map_or("", |it| &it.version);
         version.starts_with("0.1.") || version.starts_with("0.2.")
     }
+
+    pub fn predates_level_13(&self) -> bool {
+        let version = self.registration.as_ref().map_or("", |it| &it.version);
+        self.is_outdated() || version.starts_with("0.3.")
+    }
 }
 
 /// The agent that a join token admits.

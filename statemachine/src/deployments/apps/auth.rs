@@ -3,7 +3,7 @@
 use super::container::refuse;
 use super::validate::check_route;
 use super::{Name, Protocol, ROUTES_MAX, Refusal, Route, Spec};
-use crate::core::{Fault, Table, Txn, View};
+use crate::core::{Fault, Range, Table, Txn, View};
 use crate::deployments::{addons, data};
 use crate::keys;
 use crate::log::system;
@@ -55,10 +55,32 @@ pub(super) fn retain(txn: &mut Txn<'_>, app: &Name, spec: &Spec) -> Result<(), F
     if system::gate(txn)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
         && spec.delivery.parent.is_none()
         && has_data(txn, app, spec)?
+        && !(defers_rules(txn, spec)? && RETAINED.contains(txn, app)?)
     {
         RETAINED.put(txn, app, &Vec::from_iter(spec.auth.clone()));
     }
     Ok(())
+}
+
+/// Whether an app cannot have rules now, and so leaves the retained ones for when it serves HTTP again.
+pub(super) fn defers_rules(view: &dyn View, spec: &Spec) -> Result<bool, Fault> {
+    let takes_rules = spec.protocol != Protocol::Tcp && spec.has_replicas();
+    Ok(!takes_rules && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL)
+}
+
+/// The deleted services of a group whose data remains, each with whether it had rules.
+pub fn deleted_services(view: &dyn View, group: &Name) -> Result<BTreeMap<Name, bool>, Fault> {
+    let mut services = BTreeMap::new();
+    if data::get(view, group)?.is_some() {
+        let prefix = format!("{group}-");
+        for (app, rules) in RETAINED.list(view, &Range::all(), usize::MAX)? {
+            // An app that only has a similar name left data of its own.
+            if app.0.starts_with(&prefix) && data::get(view, &app)?.is_none() {
+                services.insert(app, !rules.is_empty());
+            }
+        }
+    }
+    Ok(services)
 }
 
 /// The rules of the deleted app whose data a new app would continue with.

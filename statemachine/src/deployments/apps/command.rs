@@ -197,7 +197,8 @@ fn decide_set(
     if spec.repository_manifest.is_none() {
         spec.repository_manifest = stored.and_then(|it| it.repository_manifest.clone());
     }
-    if before.is_none()
+    // Only an app that could not take the rules so far has left them retained.
+    if before.as_ref().is_none_or(|app| !app.deleting)
         && spec.auth.is_empty()
         && spec.protocol != Protocol::Tcp
         && spec.has_replicas()

@@ -65,7 +65,8 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
     update_references(txn, before.as_ref(), Some(spec))?;
     if before.is_some() {
         release_routes(txn, name)?;
-    } else if auth::RETAINED.get(txn, name)?.is_some() {
+    }
+    if auth::RETAINED.contains(txn, name)? && !auth::defers_rules(txn, spec)? {
         auth::RETAINED.delete(txn, name);
     }
     for route in &spec.routes {

@@ -41,7 +41,7 @@ mod types;
 mod validate;
 
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
-pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, is_attribute};
+pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, deleted_services, is_attribute};
 pub use backup::{BACKUPS_KEPT_DEFAULT, Backup};
 pub(crate) use check::check;
 pub use command::{Command, decide, deletion_keeps_data};

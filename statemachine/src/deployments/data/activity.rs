@@ -1,8 +1,8 @@
 //! What is in progress on an app's data, and which other work that excludes.
 
 use super::{Backups, Directories, Operation, SAFEGUARDS_FEATURE_LEVEL, backups, directories};
-use crate::core::{Fault, View};
-use crate::deployments::apps::Name;
+use crate::core::{Fault, NodeId, View};
+use crate::deployments::apps::{self, Name};
 use crate::log::system;
 
 /// A verification excludes nothing, because it works on a copy. Any replacement supersedes it.
@@ -65,4 +65,13 @@ pub(crate) fn admits(view: &dyn View, app: &Name, work: Work) -> Result<bool, Fa
 pub(crate) fn is_reverting(view: &dyn View, app: &Name) -> Result<bool, Fault> {
     Ok(system::gate(view)?.feature_level >= SAFEGUARDS_FEATURE_LEVEL
         && matches!(directories(view, app)?.operation, Some(Operation::Revert { .. })))
+}
+
+/// Whether a replica may begin to serve on a node. Its writes would be lost if the app's data was found elsewhere meanwhile.
+pub(crate) fn may_serve_on(view: &dyn View, app: &Name, node: NodeId) -> Result<bool, Fault> {
+    if system::gate(view)?.feature_level < SAFEGUARDS_FEATURE_LEVEL {
+        return Ok(true);
+    }
+    let home = super::get(view, &apps::data_owner(view, app)?)?;
+    Ok(!is_reverting(view, app)? && home.is_none_or(|data| data.node == node))
 }

@@ -37,7 +37,7 @@ mod verification;
 mod wal;
 
 pub use activity::{Activity, Work};
-pub(crate) use activity::{admits, is_reverting};
+pub(crate) use activity::{admits, is_reverting, may_serve_on};
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };

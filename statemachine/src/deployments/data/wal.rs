@@ -4,7 +4,8 @@
 
 use super::draft::{Draft, Verdict};
 use super::{
-    Backups, Directories, DirectoryEvent, Identity, Refusal, UPLOADED, backups, directories, is_external,
+    Backups, Directories, DirectoryEvent, Identity, Refusal, SAFEGUARDS_FEATURE_LEVEL, UPLOADED, backups,
+    directories, is_external,
 };
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, Txn, View};
@@ -12,6 +13,7 @@ use crate::deployments::addons;
 use crate::deployments::apps::Name;
 use crate::files::Digest;
 use crate::keys;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -220,13 +222,15 @@ pub fn plan_replay(view: &dyn View, source: &Name, target: Option<Millis>) -> Re
             index + 2
         });
     }
+    // After a failover, the archive can have later commits than it is known to have.
+    let is_exact = target.is_some() && system::gate(view)?.feature_level >= SAFEGUARDS_FEATURE_LEVEL;
     Ok(Some(Replay {
         source: source.clone(),
         backup: base.backup,
         first,
         last: needed.last().map_or(first, |(at, _)| *at),
         batches: needed.len() as u64,
-        target: (until < chain.until).then_some(until),
+        target: (is_exact || until < chain.until).then_some(until),
         until,
     }))
 }

@@ -4,10 +4,11 @@ use super::command::{Refusal, refuse};
 use super::query;
 use super::request::existing_release;
 use super::types::*;
-use crate::core::{Context, Fault, Stop, View};
+use crate::core::{Context, Fault, Revision, Stop, View};
 use crate::deployments::apps::{self, ForeignBuild, Lineage, Name, SourceId, Spec};
 use crate::deployments::knows_processes;
 use crate::deployments::releases::{self, Release};
+use crate::teams;
 use serde::{Deserialize, Serialize};
 
 /// The code of a new release.
@@ -155,6 +156,12 @@ fn same_as(lineage: Lineage, of: Option<&Name>, release: Release) -> Chosen {
     }
 }
 
+/// When the name of an app last changed hands. Nodes may still have the builds of its former owner, which must not be reused.
+fn owned_since(view: &dyn View, app: &Name) -> Result<Option<Revision>, Fault> {
+    let since = teams::owner(view, &teams::Object::new(teams::Owned::App, &app.0))?.since;
+    Ok((since > Revision(0) && teams::has_safeguards(view)?).then_some(since))
+}
+
 /// What the next release of an app has from those before it.
 pub(super) fn inherited(view: &dyn View, app: &Name) -> Result<Lineage, Fault> {
     let mut lineage = Lineage::default();
@@ -163,7 +170,10 @@ pub(super) fn inherited(view: &dyn View, app: &Name) -> Result<Lineage, Fault> {
     }
     lineage.heeds_source = true;
     lineage.build_owner = apps::enforces_isolation(view)?.then(|| app.clone());
-    lineage.rebuilt = releases::newest(view, app)?.and_then(|(_, last)| last.spec.lineage.rebuilt);
+    lineage.rebuilt = match releases::newest(view, app)? {
+        Some((_, last)) => last.spec.lineage.rebuilt,
+        None => owned_since(view, app)?,
+    };
     let serving = query::serving(view, app)?.unwrap_or_default();
     let Some(present) = serving.release else {
         return Ok(lineage);

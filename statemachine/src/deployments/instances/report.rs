@@ -9,7 +9,7 @@ use super::wanted::running_as;
 use super::{Event, batch, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
 use crate::deployments::apps::{Detection, Name};
-use crate::deployments::{builds, releases};
+use crate::deployments::{builds, data, releases};
 
 /// The rollout of a report, if it is where the report says.
 pub(super) fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
@@ -141,7 +141,7 @@ pub(super) fn advance(
             process: process.clone(),
         })),
         (Step::Checking, Progress::Checked) => Ok(Accepted::event(Event::Checked { app, rollout: number })),
-        (Step::Switching, Progress::Switched) if !crate::deployments::data::is_reverting(view, &app)? => {
+        (Step::Switching, Progress::Switched) if data::may_serve_on(view, &app, fence.node)? => {
             switch::switch(view, app, number, &rollout)
         }
         _ => out_of_place(),

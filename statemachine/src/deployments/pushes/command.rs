@@ -10,7 +10,7 @@ use crate::files::Digest;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-/// [`Move`](Command::Move) is for users; the others are for members.
+/// [`Move`](Command::Move) and [`RotateWebhook`](Command::RotateWebhook) are for users; the others are for members.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Command {
     /// A hook has come. One whose `delivery` is remembered changes nothing.
@@ -47,6 +47,8 @@ pub enum Command {
         delivery: String,
         update: PullRequestUpdate,
     },
+    /// Replace an app's webhook secret. From feature level 13 on.
+    RotateWebhook { app: Name },
 }
 
 impl Properties for Command {
@@ -56,6 +58,7 @@ impl Properties for Command {
             Command::Hint { .. }
             | Command::HintPullRequest { .. }
             | Command::Note { .. }
+            | Command::RotateWebhook { .. }
             | Command::Move { .. } => DiskEffect::Keeps,
             Command::Forget { .. } | Command::Drop { .. } => DiskEffect::Frees,
         }
@@ -64,6 +67,7 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::HintPullRequest { .. } => PULL_REQUESTS_FEATURE_LEVEL,
+            Command::RotateWebhook { .. } => crate::access::INVENTORY_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -72,7 +76,9 @@ impl Properties for Command {
 impl Needs for Command {
     fn needs(&self, need: &mut dyn FnMut(Verb, Kind, Objects<'_>)) {
         match self {
-            Command::Move { app, .. } => need(Verb::Write, Kind::App, Objects::named(&app.0)),
+            Command::Move { app, .. } | Command::RotateWebhook { app } => {
+                need(Verb::Write, Kind::App, Objects::named(&app.0));
+            }
             _ => need(Verb::Write, Kind::Cluster, Objects::ONLY),
         }
     }
@@ -99,6 +105,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
     | Command::HintPullRequest { app, .. }
     | Command::Note { app, .. }
     | Command::Store { app, .. }
+    | Command::RotateWebhook { app }
     | Command::Move { app, .. } = command
         && apps::get(view, app)?.is_none_or(|row| row.deleting)
     {
@@ -146,6 +153,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             heads.retain(|name, commit| known.get(name).map(|head| &head.commit) != commit.as_ref());
             (!heads.is_empty()).then_some(Event::Noted { app, heads })
         }
+        Command::RotateWebhook { app } => Some(Event::WebhookRotated { app }),
         Command::Forget { app } => WATCHES.contains(view, &app)?.then_some(Event::Forgotten { app }),
         Command::Store {
             app,

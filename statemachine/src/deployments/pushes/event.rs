@@ -38,6 +38,9 @@ pub enum Event {
         delivery: String,
         update: PullRequestUpdate,
     },
+    WebhookRotated {
+        app: Name,
+    },
 }
 
 impl Event {
@@ -49,6 +52,7 @@ impl Event {
         | Event::Forgotten { app }
         | Event::Stored { app, .. }
         | Event::Moved { app, .. }
+        | Event::WebhookRotated { app }
         | Event::Dropped { app }) = self;
         app
     }
@@ -126,6 +130,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             REPOSITORIES.put(txn, &app, &row);
         }
         Event::Dropped { app } => REPOSITORIES.delete(txn, &app),
+        Event::WebhookRotated { app } => WEBHOOK_ROTATIONS.put(txn, &app, &ctx.revision),
     }
     Ok(())
 }

@@ -6,7 +6,8 @@
 //! A [`Repository`] is its refs, and the digests of packs among the cluster's [files](crate::files). An object that was pushed
 //! stays for as long as the repository does, so that every release finds its commit.
 //!
-//! Owns the tables `push watches`, `pull requests` and `pushed repositories`. Limits: [`REFS_MAX`], [`DELIVERIES_KEPT`].
+//! Owns the tables `push watches`, `pull requests`, `pushed repositories` and `webhook rotations`.
+//! Limits: [`REFS_MAX`], [`DELIVERIES_KEPT`].
 
 mod check;
 mod command;

@@ -136,5 +136,14 @@ pub(super) const REPOSITORIES: Table<Name, Repository> =
 pub(super) const PULL_REQUESTS: Table<Name, BTreeMap<u64, String>> =
     Table::new(keys::PULL_REQUESTS, "pull requests");
 
+/// A row outlives its app, which does no harm, because a later app of that name is created later.
+pub(super) const WEBHOOK_ROTATIONS: Table<Name, Revision> =
+    Table::new(keys::WEBHOOK_ROTATIONS, "webhook rotations");
+
+/// The revision from which the webhook secret of an app derives. The app was `created` at that revision.
+pub fn webhook_since(view: &dyn View, app: &Name, created: Revision) -> Result<Revision, Fault> {
+    Ok(created.max(WEBHOOK_ROTATIONS.get(view, app)?.unwrap_or_default()))
+}
+
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&WATCHES, &REPOSITORIES, &PULL_REQUESTS];
+pub(crate) const TABLES: Tables = &[&WATCHES, &REPOSITORIES, &PULL_REQUESTS, &WEBHOOK_ROTATIONS];

@@ -77,13 +77,16 @@ async fn a_cache_is_begun_anew_and_goes_with_its_app() {
     assert_eq!(read(&tree, "a"), "1");
 
     bed.git
-        .keep_only(&BTreeSet::from([crate::Upstream {
-            url: url.clone(),
-            login_secret: None,
-        }]))
+        .keep_only(
+            &BTreeSet::from([crate::Upstream {
+                url: url.clone(),
+                login_secret: None,
+            }]),
+            &BTreeSet::new(),
+        )
         .await;
     assert!(cache.exists());
-    bed.git.keep_only(&BTreeSet::new()).await;
+    bed.git.keep_only(&BTreeSet::new(), &BTreeSet::new()).await;
     assert!(!cache.exists());
     bed.deploy(&url, "main").await.unwrap();
 }

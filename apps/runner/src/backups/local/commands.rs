@@ -1,6 +1,7 @@
 //! Runs `backup.run` and `backup.restore`.
 
 use super::{DUMP, LocalCopier, blocking};
+use crate::environment::Workload;
 use crate::failure::Failure;
 use onward_runner_drivers::{ExecTarget, InstanceId};
 use onward_runner_host::limits::check_depth;
@@ -71,7 +72,7 @@ impl LocalCopier {
         let output = self.scratch.file();
         let ran = self.commands.run(
             ExecTarget::Beside(id.clone()),
-            self.environment.app_user(&id.app).await?,
+            self.environment.admit(&id.app, Workload::DataCommand).await?,
             ["/bin/sh", "-c", PIPEFAIL, "sh", text, option]
                 .map(str::to_owned)
                 .to_vec(),
