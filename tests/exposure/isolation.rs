@@ -50,7 +50,10 @@ pub(super) fn add_teams(site: &Secure, teams: &[&str]) {
                 "",
             );
         }
-        site.ok(&["secret", "put", &app], &format!("{team}-secret"));
+        site.ok(
+            &["secret", "put", &app, "--team", team],
+            &format!("{team}-secret"),
+        );
         let declare =
             format!("app set {app} --archive {app} --secret KEY={app} --build-secret KEY={app} --memory 100");
         site.ok(
@@ -227,7 +230,10 @@ fn a_team_at_its_limits_leaves_the_others_working() {
         );
         assert_eq!(put.status.success(), fits, "{put:?}");
     }
-    let secret = run(&mut site.cli(&words("secret put red-app")), &"x".repeat(40_000));
+    let secret = run(
+        &mut site.cli(&words("secret put red-app --team red")),
+        &"x".repeat(40_000),
+    );
     refused(&secret, "quota `secret_bytes` of team `red`");
     assert_eq!(threads("red-app"), 199);
 }

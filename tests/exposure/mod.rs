@@ -52,7 +52,7 @@ fn site_with_teams() -> (Secure, String) {
         "team create another".to_owned(),
         format!("team create {OWNED}"),
         format!("team assign {OWNED} app/{OWNED} secret/{OWNED} file/{OWNED}"),
-        format!("secret put {OWNED}"),
+        format!("secret put {OWNED} --team {OWNED}"),
         format!("app set {OWNED} --archive {OWNED} --static ."),
         format!("deploy {OWNED} --from {}", source.display()),
     ] {

@@ -201,12 +201,12 @@ fn every_kind_of_process_obeys_the_policy_of_its_team() {
         red.ok(line);
     }
     let policies = [
-        ("team suspend red --yes", "suspended", "team resume red"),
         (
             "team set red --containers-only true",
             "only in containers",
             "team set red --containers-only false",
         ),
+        ("team suspend red --yes", "suspended", "team resume red"),
     ];
     for (policy, reason, undo) in policies {
         site.ok(&words(policy), "");

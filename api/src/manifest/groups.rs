@@ -106,10 +106,7 @@ async fn dropped_with_auth(
             return Ok(None);
         }
         let row = apps::get(view, group)?;
-        let mut have_rules = match row {
-            Some(_) => BTreeMap::new(),
-            None => apps::deleted_services(view, group)?,
-        };
+        let mut have_rules = apps::deleted_services(view, group)?;
         for Member { app, row: own, .. } in Member::all(view, group)? {
             let has_rules = !own.spec.auth.is_empty();
             if has_rules || row.as_ref().is_some_and(|row| row.spec.lists(&own.spec)) {

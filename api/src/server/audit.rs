@@ -108,3 +108,71 @@ fn write(directory: &Path, record: &(Actor, DataAccess)) -> io::Result<()> {
     file.sync_all()?;
     fs::File::open(directory)?.sync_all()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use onward_node::testing::SingleNode;
+    use onward_node::{BoxFuture, ProposeError, Reader};
+    use onward_statemachine::{Event, Millis, journal, system};
+
+    struct WithoutQuorum;
+
+    impl Proposer for WithoutQuorum {
+        fn propose(&self, _: Proposal, _: u64) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
+            Box::pin(async { Err(ProposeError::NoLeader) })
+        }
+        fn now(&self) -> Millis {
+            Millis(7)
+        }
+    }
+
+    fn backup(granted_at: Option<Millis>) -> DataAccess {
+        DataAccess {
+            action: access::Action::ClusterBackup,
+            object: String::new(),
+            granted_at,
+        }
+    }
+
+    #[tokio::test]
+    async fn a_record_from_without_a_quorum_survives_a_restart_and_its_token() {
+        let data_dir = tempfile::tempdir().unwrap();
+        let cut_off = Auditor::new(Arc::new(WithoutQuorum), data_dir.path());
+        assert!(
+            cut_off
+                .record(Actor::new("token:revoked"), backup(None))
+                .await
+                .is_ok()
+        );
+        assert!(!cut_off.flush().await);
+
+        let node = SingleNode::newest();
+        assert!(Auditor::new(node.clone(), data_dir.path()).flush().await);
+        let reader: &dyn Reader = node.as_ref();
+        let record = reader
+            .read(|view| journal::at(view, system::clock(view)?.revision))
+            .unwrap();
+        assert_eq!(record.actor.as_str(), "node:audit (token:revoked)");
+        assert_eq!(
+            record.events,
+            [Event::Access(access::Event::DataAccessed(backup(Some(Millis(
+                7
+            )))))]
+        );
+        assert!(cut_off.flush().await, "no record is left");
+    }
+
+    #[tokio::test]
+    async fn only_the_socket_gets_access_that_cannot_be_recorded() {
+        let not_a_directory = tempfile::NamedTempFile::new().unwrap();
+        let auditor = Auditor::new(Arc::new(WithoutQuorum), not_a_directory.path());
+        assert!(
+            auditor
+                .record(Actor::new("token:ann"), backup(None))
+                .await
+                .is_err()
+        );
+        assert!(auditor.record(Actor::new("local:0"), backup(None)).await.is_ok());
+    }
+}

@@ -74,6 +74,7 @@ async fn every_read_takes_a_revision() {
         without,
         [
             "/v1/cluster/backup",
+            "/v1/credentials",
             "/v1/diff",
             "/v1/invitations",
             "/v1/journal",

@@ -13,8 +13,8 @@ use onward_node::{BoxFuture, Freshness, Past, PastError, ReadError, Reader, Stam
 use onward_statemachine::{Fault, Revision, View, journal, system};
 use serde_json::{Value, json};
 use std::sync::Arc;
-use std::sync::atomic::AtomicUsize;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicU64, AtomicUsize};
 use tower::ServiceExt;
 
 const SERVER: &str = "01890000-0000-7000-8000-000000000001";
@@ -24,6 +24,7 @@ struct Behind {
     node: Arc<SingleNode>,
     empty: SingleNode,
     asked: AtomicUsize,
+    cut_off_ms: AtomicU64,
 }
 
 impl Reader for Behind {
@@ -45,6 +46,9 @@ impl Reader for Behind {
     fn stamp(&self) -> Stamp {
         self.node.stamp()
     }
+    fn cut_off_ms(&self) -> u64 {
+        self.cut_off_ms.load(Relaxed)
+    }
     fn past(&self, at: Revision) -> BoxFuture<'_, Result<Arc<dyn Past>, PastError>> {
         self.node.past(at)
     }
@@ -59,6 +63,7 @@ fn behind(site: &Site) -> (Arc<Behind>, Router) {
         node: site.node.clone(),
         empty: SingleNode::new(),
         asked: AtomicUsize::new(0),
+        cut_off_ms: AtomicU64::new(0),
     });
     let dependencies = Dependencies {
         reader: reader.clone(),
@@ -213,4 +218,35 @@ async fn a_connection_is_known_by_a_token_that_is_good() {
     );
     assert_eq!((ask("/readyz", SECRET).await, peer.has_signed_in()), (200, false));
     assert_eq!((ask("/v1/kv", SECRET).await, peer.has_signed_in()), (200, true));
+}
+
+#[tokio::test]
+async fn a_server_that_is_cut_off_keeps_confidential_data_from_tokens() {
+    let site = Site::closed().await;
+    let (reader, router) = behind(&site);
+    let bearer = format!("Bearer {SECRET}");
+    let code = async |path: &str| {
+        let path = format!("{path}?consistency=local");
+        ask(&router, "GET", &path, &[("authorization", &bearer)], Value::Null)
+            .await
+            .1["code"]
+            .take()
+    };
+    let confidential = [
+        "/v1/apps",
+        "/v1/secrets",
+        "/v1/files",
+        "/v1/export",
+        "/v1/journal",
+    ];
+    for (age_ms, expected) in [(60_000, Value::Null), (60_001, json!("server_cut_off"))] {
+        reader.cut_off_ms.store(age_ms, Relaxed);
+        for path in confidential {
+            assert_eq!(code(path).await, expected, "{path}");
+        }
+        for path in ["/v1/whoami", "/v1/kv", "/v1/machines"] {
+            assert_eq!(code(path).await, Value::Null, "{path}");
+        }
+    }
+    assert_eq!(code("/v1/cluster/backup").await, "server_cut_off");
 }

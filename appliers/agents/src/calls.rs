@@ -13,12 +13,12 @@ use onward_node::{CallError, Stream, Unsealed, UploadHeader};
 use onward_runner::{Assignment, DataTask, Link, Receipt, Report};
 use onward_runner_builds::registry_url;
 use onward_runner_git::{Login, MirrorContents};
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
 use onward_statemachine::deployments::instances::Kind;
 use onward_statemachine::files::Digest;
 use onward_statemachine::upgrades::Order;
-use onward_statemachine::{Revision, log_drains};
 use onward_upgrade::{Link as _, ServerLink, digest_of};
 use onward_upgrade_release::Manifest;
 use serde::Serialize;
@@ -302,7 +302,14 @@ impl Calls {
 
     /// The drains of the site, and those of the teams that have had logs on the agent.
     fn log_drains(&self, counts: &DrainCounts) -> Targets {
-        let is_ingress = self.state().is_some_and(|state| state.roles.ingress);
+        if let Some(state) = self.state().filter(|state| state.roles.ingress) {
+            let logged = state
+                .routes
+                .iter()
+                .filter(|(_, routes)| routes.exposure.log_requests);
+            self.session
+                .note_teams(logged.map(|(app, _)| state.assignment.team_name(app)));
+        }
         let mut targets = Targets::read(&self.acceptor.context);
         targets.items.retain_mut(|target| {
             let spec = &target.drain.spec;
@@ -310,10 +317,7 @@ impl Calls {
                 .team
                 .as_ref()
                 .is_none_or(|team| self.session.has_served(team));
-            if has_logs
-                || spec.secret.is_none()
-                || (is_ingress && spec.has_source(log_drains::Source::Access))
-            {
+            if has_logs || spec.secret.is_none() {
                 return true;
             }
             // An agent deletes the buffer of a drain that it is not given.

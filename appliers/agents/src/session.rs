@@ -45,7 +45,7 @@ struct Grants {
     releases: Vec<(Name, AssignedRelease, Instant)>,
     /// The files that it has uploaded, or whose digests this server has given it.
     files: BTreeMap<Digest, Instant>,
-    /// The teams whose apps it has had during this session.
+    /// The teams whose apps it has run or logged requests for during this session.
     teams: BTreeSet<String>,
 }
 

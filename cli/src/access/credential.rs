@@ -121,9 +121,12 @@ async fn rotate(session: &mut Session<'_>, Rotate { exposed, yes }: Rotate) -> R
         ));
     }
     let result = json!({"keys": renewed, "rotation": rotation.as_ref().ok().map(|it| &it.value)});
-    session.output.show_secret(&result, |_| {
-        String::from_iter(renewed.iter().map(|it| format!("{}\n", it.recovery_key)))
-    })?;
+    match &renewed {
+        Some(keys) => session
+            .output
+            .show_secret(&result, |_| format!("{}\n", keys.recovery_key))?,
+        None => session.output.show(&result, |_| String::new())?,
+    }
     let retry = "\ncontinue with `onward credential rotate --exposed`";
     let errors = rotation
         .map_err(|error| Failure::from(error).and(retry))?
@@ -162,7 +165,7 @@ fn report(rotation: &CredentialRotation) -> Vec<String> {
             ),
         ),
         (
-            "Replace these yourself, also in the systems that use them:",
+            "Replace these yourself, also in the systems that use them, and restart the apps that have them:",
             Vec::from_iter(
                 rotation
                     .remaining

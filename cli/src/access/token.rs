@@ -230,7 +230,12 @@ async fn revoke(session: &mut Session<'_>, arguments: Revoke) -> Result {
         person,
         yes,
     } = arguments;
-    if person && name.contains('@') && !is_session(&name) {
+    if name.contains('@') && !is_session(&name) {
+        if !person {
+            return Err(Failure::usage(
+                "to revoke the tokens of the person with this email address, add --person",
+            ));
+        }
         return revoke_by_address(session, &name, yes).await;
     }
     let mut question = format!("revoke token `{name}`");
@@ -303,12 +308,14 @@ async fn revoke_by_address(session: &mut Session<'_>, person: &str, yes: bool) -
         .output
         .confirm(&format!("revoke all tokens and sessions of {person}"), yes)?;
     let done = session.client.person_revoke(person).await?;
+    let Some(names) = descendant_names(&done.value) else {
+        return Err(Failure::Refused(format!(
+            "no token or session belongs to {person}, so only sign-ins to apps with this address were ended; check the address \
+             against the owners in `onward credential list`"
+        )));
+    };
     session.output.done(&done, |done| {
-        let revoked = match descendant_names(&done.value) {
-            Some(names) => format!("revoked at revision {}: {names}", done.revision),
-            None => format!("warning: no token or session belongs to {person}; check the owners in `onward credential list`"),
-        };
-        format!("{revoked}\n{SIGNED_OUT}")
+        format!("revoked at revision {}: {names}\n{SIGNED_OUT}", done.revision)
     })?;
     warn_of_lagging_servers(session, done.revision).await;
     Ok(())
