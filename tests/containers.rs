@@ -371,7 +371,15 @@ fn a_private_image_is_fetched_with_the_login_in_a_secret() {
     let refusal = cluster.refusal(&["deploy", "lab"]);
     assert!(refusal.contains("--login-secret"), "{refusal}");
     let mut put = Command::new(ONWARD);
-    put.args(["secret", "put", "own", "--server", &cluster.servers()]);
+    put.args([
+        "secret",
+        "put",
+        "own",
+        "--team",
+        "green",
+        "--server",
+        &cluster.servers(),
+    ]);
     said(&run(&mut put, &format!("https://me:to%40ken@{address}\n")));
     cluster.ok(&["app", "set", "lab", "--login-secret", "own"]);
     cluster.ok(&["deploy", "lab"]);

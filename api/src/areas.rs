@@ -97,6 +97,11 @@ pub(crate) fn shows(view: &AuthorizedView<'_>, event: &Event) -> bool {
     if let Event::Alarms(event) = event {
         return crate::server::alarm_access::shows_event(view, event);
     }
+    if let Event::Access(onward_statemachine::access::Event::DataAccessed(access)) = event
+        && access.app().is_none()
+    {
+        return view.may_read(Kind::Backup, b"");
+    }
     let mut subjects = BTreeSet::new();
     affected_objects(event, &mut subjects);
     match subjects.is_empty() {

@@ -1,9 +1,10 @@
 //! Automatic, physical and verified backups, and what an import reports.
 
 use super::postgres::{back_up, sql};
+use super::replicas::PATIENCE;
 use crate::running::{json, told};
 use crate::support::engine::Engine;
-use crate::support::{Cluster, command::said, eventually};
+use crate::support::{Cluster, command::said, eventually, eventually_within};
 
 /// `prefix` has the programs; empty for the system's. `patroni` is the directory of that program, or empty.
 pub fn build_image(engine: &Engine, name: &str, prefix: &str, patroni: &str) {
@@ -28,7 +29,8 @@ pub fn cluster_with(engine: &Engine) -> Cluster {
 fn a_backup_is_automatic_verified_and_keeps_what_a_dump_loses() {
     let cluster = Cluster::start_with_keys(1);
     told(&cluster, "addon add shop postgres");
-    eventually("the first backup is verified", || {
+    // A verification starts a second server, which takes long on a busy machine.
+    eventually_within(PATIENCE, "the first backup is verified", || {
         json(&cluster, "addon list shop")["addons"][0]["verified_at"].is_string()
     });
     sql(

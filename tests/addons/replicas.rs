@@ -193,6 +193,21 @@ fn a_database_gets_replicas_and_hands_over_before_a_drain() {
 }
 
 #[test]
+#[ignore = "takes minutes: make nightly"]
+fn all_members_get_a_rotated_password() {
+    let cluster = start(1, 3, &[]);
+    let old = url(&cluster, &create(&cluster, "")[1], "DATABASE_URL");
+    told(&cluster, "addon rotate-password shop postgres --yes");
+    whole(&cluster);
+    let refused = Command::new("psql")
+        .args(["-X", &old, "-c", "TABLE orders"])
+        .output();
+    let refused = String::from_utf8_lossy(&refused.expect("psql runs").stderr).into_owned();
+    assert!(refused.contains("password authentication failed"), "{refused}");
+    assert_eq!(count(&cluster), "0");
+}
+
+#[test]
 fn replicas_are_refused_without_nodes_or_patroni() {
     let cluster = Cluster::start_with_keys(1);
     let add = ["addon", "add", "shop", "postgres", "--replicas", "3"];

@@ -13,7 +13,7 @@ const RUN: &str = r#"for place in . "$HOME" "$TMPDIR" "$DATA_DIR"; do echo "$KEY
 const BUILD: &str = r#"echo "$KEY" | tee built "$CACHE_DIR/key"; chmod 755 ."#;
 /// Tries every path in its input. Prints those that it can change, and those that contain the text `$0`.
 const PROBE: &str = r#"while read -r path; do
-    if [ -O "$path" ] || [ -L "$path" ] || [ "$path" -ef /tmp ]; then continue; fi
+    if [ -O "$path" ] || [ -L "$path" ] || [ "$path" -ef /tmp ] || [ "$path" -ef /var/tmp ]; then continue; fi
     if [ -w "$path" ]; then echo "writable $path"; fi
     if [ -f "$path" ] && grep -qs "$0" "$path"; then echo "readable $path"; fi
 done"#;

@@ -14,7 +14,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
 use http::{HeaderValue, Method, StatusCode, Uri, header};
-use onward_access::{Caller, ClientCertificate, Name, Need, Session, hash};
+use onward_access::{Caller, ClientCertificate, Name, Need, Party, Session, hash};
 use onward_servers_registry::passwords;
 use onward_statemachine::access::{
     Action, DataAccess, INVENTORY_FEATURE_LEVEL, Refusal, is_revoked_since, token_of,
@@ -22,7 +22,7 @@ use onward_statemachine::access::{
 pub(crate) use onward_statemachine::access::{Kind, Verb};
 use onward_statemachine::deployments::agents::kubernetes;
 use onward_statemachine::objects::Oid;
-use onward_statemachine::teams::Owned;
+use onward_statemachine::teams::{self, Object, Owned};
 use onward_statemachine::{Actor, system};
 use percent_encoding::percent_decode_str;
 use std::borrow::Cow;
@@ -256,7 +256,9 @@ impl Gate {
         }
         if let Some(action) = audited {
             let (actor, access) = (actor_of(request, &session), self.access(action, request.uri()));
-            self.audit(actor, access).await?;
+            if !self.is_about_nothing(&session, &access).await {
+                self.audit(actor, access).await?;
+            }
         }
         request.extensions_mut().insert(session);
         Ok(())
@@ -282,6 +284,22 @@ impl Gate {
             object: String::from_utf8_lossy(&name).into_owned(),
             granted_at: None,
         }
+    }
+
+    /// Whether a member was admitted only because the app's name is free. Readers of the team `default` would see that event.
+    async fn is_about_nothing(&self, session: &Session, access: &DataAccess) -> bool {
+        let (Party::Team(_), Some(app)) = (session.party(), access.app()) else {
+            return false;
+        };
+        let app = Object::new(Owned::App, app);
+        let taken = self.app.look_up(|view| {
+            Ok(if teams::is_free(view, &app)? {
+                Err(())
+            } else {
+                Ok(())
+            })
+        });
+        matches!(taken.await, Ok(Err(())))
     }
 
     async fn audit(&self, actor: Actor, access: DataAccess) -> Result<(), Problem> {

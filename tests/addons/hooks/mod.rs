@@ -204,7 +204,7 @@ impl Addon {
         let mut command = Command::new(self.service.hook);
         command.arg(verb).env_clear().envs(&self.environment);
         if let Some(url) = &self.external {
-            if matches!(verb, "ensure" | "remove") {
+            if matches!(verb, "ensure" | "rotate" | "remove") {
                 command.env("ADDON_SERVER", url).env_remove("DATA_DIR");
             } else {
                 command.envs(&self.variables);
@@ -233,6 +233,35 @@ impl Addon {
         self.variables = variables
             .map(|(name, value)| (name.to_owned(), value.to_owned()))
             .collect();
+    }
+
+    /// Changes the password, with a repetition as after a crash.
+    fn check_rotation(&mut self) {
+        let old = self
+            .environment
+            .insert("ADDON_PASSWORD", "1e".repeat(24))
+            .expect("a password");
+        let old_variables = self.variables.clone();
+        self.environment.insert("ADDON_OLD_PASSWORD", old.clone());
+        if let Some(server) = self.server.take() {
+            killpg(server.pid(), Signal::SIGKILL).expect("the server exists");
+            drop(server);
+            self.serve();
+        }
+        self.ok("rotate", &[]);
+        self.ok("rotate", &[]);
+        self.ensure();
+        self.environment.remove("ADDON_OLD_PASSWORD");
+        assert!(self.has("kept"));
+
+        let new = self
+            .environment
+            .insert("ADDON_PASSWORD", old)
+            .expect("a password");
+        let new_variables = std::mem::replace(&mut self.variables, old_variables);
+        assert!(!self.has("kept"), "the server accepts the old password");
+        self.environment.insert("ADDON_PASSWORD", new);
+        self.variables = new_variables;
     }
 
     fn restore(&self, dump: &[u8]) -> Output {
@@ -311,13 +340,9 @@ fn check_managed(service: &'static Service) -> Addon {
     assert!(!addon.has("kept"), "the server accepts a wrong password");
     addon.ensure();
 
-    let killed = addon.server.take().expect("a running server");
-    killpg(killed.pid(), Signal::SIGKILL).expect("the server exists");
-    drop(killed);
-    addon.serve();
-    assert!(addon.has("kept"));
+    // This also kills the server.
+    addon.check_rotation();
     assert!(!addon.has("dropped"), "the restore did not survive a crash");
-    addon.ensure();
     addon.check_backup();
     addon
 }
@@ -352,6 +377,7 @@ fn check_external(service: &'static Service, url: &str, trespass: impl Fn(&Addon
     let variables = first.variables.clone();
     first.ensure();
     assert_eq!(first.variables, variables);
+    first.check_rotation();
     first.check_backup();
     check_restore(&first, &second);
 
