@@ -43,6 +43,11 @@ simulate: ## Simulate apps and their data under faults (SEED=N COUNT=M, or REPLA
 	@scripts/install-deps test
 	@scripts/simulate $(if $(REPLAY),--replay $(REPLAY),--seed $(or $(SEED),1) --count $(or $(COUNT),100)) $(if $(TRACE),--trace)
 
+.PHONY: fuzz
+fuzz: ## Fuzz the parsers of manifests, Compose projects, .env files, Git requests and archives (SEED=N COUNT=M)
+	@scripts/install-deps test
+	@ONWARD_FUZZ_SEED=$(or $(SEED),1) ONWARD_FUZZ_COUNT=$(or $(COUNT),10000) scripts/nextest --profile unprivileged --filterset 'package(onward-fuzz)'
+
 .PHONY: site-test
 site-test: ## Operate a whole site under faults (SEED=N MINUTES=M, or REPLAY=FILE; requires root)
 	@scripts/install-deps integration

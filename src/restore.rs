@@ -13,7 +13,7 @@ use onward_cli::Global;
 use onward_cli::MORE;
 use onward_raft::{Restore, Restored};
 use onward_statemachine::backup::{Header, Reader};
-use onward_statemachine::{Command, View, access, recovery, secrets};
+use onward_statemachine::{Command, View, access, recovery, secrets, system};
 use serde::Serialize;
 use source::{S3Options, Source};
 use std::fs::File;
@@ -63,7 +63,7 @@ pub struct Arguments {
     /// normal cluster.
     #[arg(long)]
     drill: bool,
-    /// Like --drill, but keep the CA and the tokens, for a cluster that will replace the original one
+    /// Like --drill, but keep the CA, for a cluster that will replace the original one
     #[arg(long, help_heading = MORE)]
     stop_apps: bool,
     /// Restore without the recovery key: all secrets lose their values, and the cluster gets a new CA
@@ -110,7 +110,7 @@ struct Done {
     apps_stopped: usize,
     /// Whether the cluster does not act on the site until `onward recovery end-drill`.
     drill: bool,
-    /// Whether the drill rejects the tokens in the backup.
+    /// Whether the tokens in the backup are rejected until `onward recovery resume tokens`, or the end of a drill.
     tokens_suspended: bool,
     /// The destructive work that was unfinished in the backup.
     paused: Vec<PausedWork>,
@@ -167,11 +167,13 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     };
     let mut keys = RestoredKeys::new()?;
     let mut contents = files::Counts::default();
+    let mut feature_level = header.feature_level;
     let mut prepare = |view: &dyn View| -> Result<Vec<Command>> {
         let mut commands = keys.restore(view, global, arguments, &header, &options.data_dir)?;
         let (counts, recalls) =
             files::restore(view, arguments, &source, &options.data_dir, header.cluster_id)?;
         contents = counts;
+        feature_level = system::gate(view)?.feature_level;
         commands.extend(recalls);
         // Last, so that a wrong key or a missing file leaves the configuration unchanged.
         target.write_configuration()?;
@@ -190,7 +192,7 @@ pub fn run(global: &Global, arguments: &Arguments) -> Result<()> {
     let next = Next::after(arguments, target.file.as_deref());
     let done = done(&options, &restored, keys, &contents);
     onward_cli::show(global, &done, |done| text(done, &next))?;
-    for warning in warnings(&done, arguments, &header) {
+    for warning in warnings(&done, arguments, &header, feature_level) {
         // The restore has succeeded, even if this cannot be written.
         let _ = writeln!(std::io::stderr(), "warning: {warning}");
     }
@@ -293,7 +295,7 @@ fn ask_for_recovery_key(global: &Global, has_secrets: bool) -> Result<Option<Str
 }
 
 /// The results of a restore that the user may not expect.
-fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> {
+fn warnings(done: &Done, arguments: &Arguments, header: &Header, feature_level: u32) -> Vec<String> {
     let mut warnings = Vec::new();
     if arguments.address.is_none() && founding::is_loopback(&done.peer_address) {
         warnings.push(format!(
@@ -313,18 +315,10 @@ fn warnings(done: &Done, arguments: &Arguments, header: &Header) -> Vec<String> 
             "the cluster has a new CA because {reason}. Clients that trust the old CA cannot connect until they get the new one"
         ));
     }
-    if arguments.new_ca && !arguments.drill && done.ca_kept.is_some() {
-        warnings.push(
-            "tokens that were stolen work again as soon as the server starts. After a theft, empty the data directory and \
-             restore with `--new-ca --drill`, which rejects them until you have revoked them"
-                .to_owned(),
-        );
-    }
-    if header.feature_level < recovery::FEATURE_LEVEL {
+    if header.feature_level < feature_level {
         warnings.push(format!(
-            "the feature level was raised from {} to {}, so older versions of Onward cannot run this cluster",
-            header.feature_level,
-            recovery::FEATURE_LEVEL
+            "the feature level was raised from {} to {feature_level}, so older versions of Onward cannot run this cluster",
+            header.feature_level
         ));
     }
     if done.files_in_bucket > 0 {
@@ -425,7 +419,8 @@ fn done(options: &Restore, restored: &Restored, keys: RestoredKeys, contents: &f
         instances_ended: restored.instances_ended,
         apps_stopped: restored.apps_stopped,
         drill: options.drill,
-        tokens_suspended: options.suspend_tokens && keys.requires_access,
+        tokens_suspended: (options.suspend_tokens && keys.requires_access)
+            || restored.paused.iter().any(|work| work.id() == recovery::TOKENS),
         paused: Vec::from_iter(restored.paused.iter().map(|work| PausedWork {
             id: work.id(),
             description: work.to_string(),
@@ -470,13 +465,14 @@ fn text(done: &Done, next: &Next) -> String {
     for (count, what) in changes.into_iter().filter(|(count, _)| *count > 0) {
         text.push_str(&format!("{what}: {count}\n"));
     }
-    if !done.paused.is_empty() {
+    let unfinished = Vec::from_iter(done.paused.iter().filter(|work| work.id != recovery::TOKENS));
+    if !unfinished.is_empty() {
         text.push_str(
             "\nThis work was unfinished in the backup, and is paused until you run `onward recovery resume ID` or \
              `onward recovery cancel ID`:\n",
         );
-        let width = done.paused.iter().map(|work| work.id.len()).max().unwrap_or(0);
-        for PausedWork { id, description } in &done.paused {
+        let width = unfinished.iter().map(|work| work.id.len()).max().unwrap_or(0);
+        for PausedWork { id, description } in unfinished {
             text.push_str(&format!("  {id:width$}   {description}\n"));
         }
     }
@@ -504,24 +500,28 @@ fn text(done: &Done, next: &Next) -> String {
         ));
         return text;
     };
-    if done.tokens_suspended {
+    let local = format!("onward --server unix:{dir}/onward.sock");
+    if done.drill && done.ca_kept == Some(false) {
         text.push_str(&format!(
             "\nThe drill has its own CA, and rejects the tokens of the original cluster. Use its Unix socket:\n  \
-             onward --server unix:{dir}/onward.sock status\n\nIf you end the drill, sign in again:\n  \
-             onward login URL --ca-fingerprint {authority}\n"
+             {local} status\n\nIf you end the drill, sign in again:\n  onward login URL --ca-fingerprint {authority}\n"
         ));
         return text;
     }
+    if done.tokens_suspended {
+        text.push_str(&format!(
+            "\nThe tokens in the backup are suspended, because some may have been revoked since. Revoke those again, and \
+             then accept the others:\n  {local} token list\n  {local} recovery resume tokens\n"
+        ));
+    }
     let clients = if done.ca_kept == Some(true) {
-        "The CA and the tokens are unchanged. If the server's address has changed, sign in again"
+        "The CA is unchanged. If the server's address has changed, sign in again"
     } else {
-        "Tokens are still valid, but the CA is new. Sign in again"
+        "The CA is new. Sign in again"
     };
     text.push_str(&format!(
-        "\n{clients}:\n  onward login URL --ca-fingerprint {authority}\n\nTokens that were revoked after the \
-         backup are valid again. Check `onward token list`, and revoke them again.\n\nTo add a server, create an \
-         invitation and run the printed command on the new server:\n  onward --server \
-         unix:{dir}/onward.sock cluster invite\n"
+        "\n{clients}:\n  onward login URL --ca-fingerprint {authority}\n\nTo add a server, create an invitation and run the \
+         printed command on the new server:\n  {local} cluster invite\n"
     ));
     text
 }

@@ -384,6 +384,11 @@ fn a_person_is_revoked_completely_and_their_access_to_data_is_on_record() {
         "{events}"
     );
 
+    let mistyped = "token revoke anne@north.example --person --yes";
+    refused(
+        &run(&mut cluster.cli(&words(mistyped)), ""),
+        "no token or session belongs to",
+    );
     admin(&cluster, "token revoke ann@north.example --person --yes");
     for token in [&laptop, &desk, &script] {
         refused(&with_token(&cluster, token, "whoami"), "invalid token");

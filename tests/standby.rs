@@ -399,6 +399,7 @@ fn a_secured_site_invites_an_observer_and_is_replaced_by_it() {
             .success()
     });
     said(&second.cli(&["kv", "put", "site/name", "south"]));
+    said(&second.cli(&["recovery", "resume", "tokens", "--yes"]));
     signal(old.id(), Signal::SIGCONT);
     assert_eq!(old.ended().code(), Some(65));
     assert!(

@@ -22,6 +22,7 @@ mod logs;
 mod members;
 pub mod membership;
 mod metric;
+pub mod name_addresses;
 mod names;
 mod notifications;
 pub mod permissions;

@@ -6,6 +6,7 @@ use crate::core::{Fault, View};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, data, instances, trash};
 use crate::log::system;
+use crate::recovery;
 
 pub(crate) const FEATURE_LEVEL: u32 = 12;
 
@@ -43,6 +44,10 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
         }
         Command::Apps(_) | Command::Trash(_) => trash::follow_ups(view, command),
         Command::Operations(command) => crate::operations::site::follow_ups(view, command),
+        Command::AppData(data::Command::GiveUp { app }) => end_stranded_replicas(view, app),
+        Command::Recovery(recovery::Command::Cancel { id }) if id == recovery::TOKENS => {
+            recovery::token_revocations(view)
+        }
         Command::Teams(command) => Ok([
             crate::teams::follow_ups(view, command)?,
             trash::team_follow_ups(view, command)?,
@@ -54,6 +59,35 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
 
 pub(crate) fn is_enabled(view: &dyn View) -> Result<bool, Fault> {
     Ok(system::gate(view)?.feature_level >= FEATURE_LEVEL)
+}
+
+/// If the unreachable node with an app's data returned before its replicas were replaced, they would continue to write to the
+/// directory that was given up. A lease ends a single instance, and Patroni a member of a database.
+fn end_stranded_replicas(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fault> {
+    let Some(data) = data::get(view, app)?.filter(|it| it.waiting_since.is_some()) else {
+        return Ok(Vec::new());
+    };
+    if system::gate(view)?.feature_level < data::SAFEGUARDS_FEATURE_LEVEL
+        || addons::served_by(view, app)?.is_some()
+        || apps::get(view, app)?.is_none_or(|row| row.spec.is_single())
+    {
+        return Ok(Vec::new());
+    }
+    let active = instances::serving(view, app)?
+        .unwrap_or_default()
+        .active
+        .into_iter();
+    let end = |it: instances::Active| {
+        Command::Instances(instances::Command::ReportEnded {
+            app: app.clone(),
+            release: it.release,
+            ordinal: it.ordinal,
+            node: it.node,
+            ending: instances::Ending::Stopped,
+            reason: "its data was given up".to_owned(),
+        })
+    };
+    Ok(active.filter(|it| it.node == data.node).map(end).collect())
 }
 
 /// Rolls out the code that serves, if any does.

@@ -422,3 +422,7 @@ pub const ADDON_PASSWORDS: u8 = 0xd0;
 pub const WEBHOOK_ROTATIONS: u8 = 0xd1;
 /// The revision at which each certificate got its private key, by name.
 pub const CERTIFICATE_KEYS: u8 = 0xd2;
+/// The revision at which a team claimed each app name that was free, by name.
+pub const NAME_CLAIMS: u8 = 0xd3;
+/// The revision at which the ACME account got its key, one row.
+pub const ACME_ACCOUNT_KEY: u8 = 0xd4;

@@ -8,8 +8,9 @@ use super::backups::build_image;
 use super::postgres::{service_app, sql};
 use crate::pushes::{Clone, is_gone};
 use crate::running::{json, told};
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, words};
 use crate::support::engine::Engine;
+use crate::support::secure::Secure;
 use crate::support::{Cluster, ONWARD, eventually, eventually_within, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -205,6 +206,35 @@ fn all_members_get_a_rotated_password() {
     let refused = String::from_utf8_lossy(&refused.expect("psql runs").stderr).into_owned();
     assert!(refused.contains("password authentication failed"), "{refused}");
     assert_eq!(count(&cluster), "0");
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn after_a_theft_the_members_get_a_new_password_among_themselves() {
+    let site = Secure::start_with(3, &[("PATH", &path())]);
+    let admin = |line: &str| site.ok(&words(line), "");
+    let sql = |statement| {
+        site.ok(
+            &["addon", "shell", "shop", "postgres", "--", "-XAtc", statement],
+            "",
+        )
+    };
+    admin("addon add shop postgres --replicas 3");
+    sql("CREATE TABLE orders AS SELECT 42 AS id");
+    let group_password = || {
+        let listed: Value = serde_json::from_str(&admin("addon list -o json")).expect("JSON");
+        let service = listed["addons"][0]["members"][0]["name"]
+            .as_str()
+            .expect("a member");
+        admin(&format!("exec {service} -- printenv ADDON_GROUP_PASSWORD"))
+    };
+    let stolen = group_password();
+    admin("cluster rotate-keys --yes");
+    admin("addon rotate-password shop postgres --yes");
+    assert_ne!(group_password(), stolen);
+    assert_eq!(sql("TABLE orders").trim(), "42");
+    assert_eq!(sql("SELECT count(*) FROM pg_stat_replication").trim(), "2");
+    assert!(!admin("credential list --exposed").contains("shop/postgres"));
 }
 
 #[test]

@@ -233,6 +233,8 @@ fn a_drill_holds_what_acts_outside_until_it_is_ended() {
 
     refused(&drill.run("recovery end-drill", ""), "--yes");
     drill.ok("recovery end-drill --yes");
+    refused(&with_token(&drill.created["authority"]), "recovery resume tokens");
+    drill.ok("recovery resume tokens --yes");
     said(&with_token(&drill.created["authority"]));
     eventually("DHCP and backups have started", || {
         drill.task("dhcp").is_some() && drill.json("cluster backups")["schedule"]["taken"] == 1

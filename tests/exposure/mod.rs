@@ -3,6 +3,7 @@
 
 mod disks;
 mod files;
+mod gate;
 mod isolation;
 mod life_cycle;
 mod names;

@@ -3,12 +3,13 @@
 use super::isolation::{add_teams, exec, get, printed};
 use crate::support::command::{run, status_text, words};
 use crate::support::engine::Engine;
-use crate::support::eventually;
 use crate::support::machine::refused;
 use crate::support::secure::Secure;
+use crate::support::{Process, eventually};
+use std::process::Stdio;
 
 /// The private address of an app, and the address of its replica.
-fn addresses(site: &Secure, app: &str) -> [String; 2] {
+pub(super) fn addresses(site: &Secure, app: &str) -> [String; 2] {
     let described = site.ok(&["app", "get", app], "");
     let (_, rest) = described
         .split_once(&format!("{app}.internal:"))
@@ -29,8 +30,7 @@ fn reaches(site: &Secure, app: &str, address: &str) -> bool {
         .success()
 }
 
-#[test]
-fn only_its_team_and_shared_teams_reach_an_app() {
+pub(super) fn red_and_blue() -> Secure {
     // The firewalls of other tests' nodes would also apply to the usual users.
     let first = 1_000_000 + 2 * std::process::id();
     let mut site = Secure::start(1);
@@ -41,12 +41,34 @@ fn only_its_team_and_shared_teams_reach_an_app() {
         )
     });
     add_teams(&site, &["red", "blue"]);
+    site
+}
+
+#[test]
+fn only_its_team_and_shared_teams_reach_an_app() {
+    let site = red_and_blue();
     let [private, direct] = addresses(&site, "red-app");
     let from_blue = || [&private, &direct].map(|address| reaches(&site, "blue-app", address));
     assert!(reaches(&site, "red-app", &private) && reaches(&site, "red-app", &direct));
     assert!(get(&site, "red-app", "/").is_ok());
     assert!(!reaches(&site, "blue-app", &private));
     eventually("the firewall is loaded", || from_blue() == [false, false]);
+
+    // A listener that never responds.
+    let listen = "python3 -c 'import socket; s = socket.socket(type=2); s.bind((\"\", 9999))
+while True: print(s.recv(9).decode(), flush=True)' >/tmp/heard";
+    let mut listener = site.cli(&["exec", "red-app", "--", "sh", "-c", listen]);
+    let _listener = Process::of(listener.stdin(Stdio::null()).spawn().expect("the CLI runs"));
+    let mut round = 0;
+    eventually("only the team's own datagrams arrive", || {
+        round += 1;
+        for team in ["blue", "red"] {
+            let send = format!("echo -n {team}{round} >/dev/udp/127.0.0.1/9999");
+            exec(&site, &format!("{team}-app"), &["bash", "-c", &send], "");
+        }
+        let heard = printed(&exec(&site, "red-app", &["cat", "/tmp/heard"], ""));
+        heard.contains(&format!("red{round}")) && !heard.contains(&format!("blue{round}"))
+    });
 
     site.ok(&words("team share red-app --with blue"), "");
     eventually("sharing opens the private port", || from_blue() == [true, false]);
@@ -100,7 +122,7 @@ fn containers_are_isolated_and_count_toward_the_disk_quota() {
         from_process("red-app") && !from_process("blue-app")
     });
 
-    // Each container reaches private ports at its own gateway.
+    // Each container reaches private ports at its own gateway, and each name has an address of its own.
     let [private, _] = addresses(&site, "red-app");
     let (_, port) = private.split_once(':').expect("a port");
     let from_box = |team: &str| {

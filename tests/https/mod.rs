@@ -5,7 +5,7 @@ mod pebble;
 mod uploads;
 
 use crate::running::{json, told};
-use crate::support::command::{run, said};
+use crate::support::command::{run, said, words};
 use crate::support::secure::Secure;
 use crate::support::{Cluster, Node, eventually, http_builder};
 use pebble::Pebble;
@@ -343,4 +343,12 @@ fn with_access_the_api_gets_its_certificate_by_a_program_of_the_site() {
     site.restart_with(str::to_owned);
     let api = site.text("/nodes/0/http").trim_start_matches("https://");
     ask(api, &pebble.root(), "api.shop.test/healthz").expect("a new sealing key opens it too");
+
+    // The CA issues the new certificate to the account's new key.
+    let credentials = |flags: &str| site.ok(&words(&format!("credential list {flags} -o json")), "");
+    assert!(credentials("").contains("acme_account_key"));
+    site.ok(&words("credential rotate --yes"), "");
+    eventually("the account and the certificate have new keys", || {
+        !credentials("--exposed").contains("_key\"")
+    });
 }

@@ -187,42 +187,6 @@ fn a_team_that_is_restricted_to_containers_builds_and_runs_them() {
 }
 
 #[test]
-fn every_kind_of_process_obeys_the_policy_of_its_team() {
-    let site = Secure::start(1);
-    let red = Member::of_new_team(&site, "red");
-    red.clone.write(
-        "onward.yaml",
-        "kind: app\nname: shop\nspec:\n  jobs:\n    report: {run: 'true'}\n",
-    );
-    red.clone.commit("job");
-    red.clone.git(&red.push("shop"));
-    let processes = ["run shop -- true", "job run shop report", "deploy shop --rebuild"];
-    for line in processes {
-        red.ok(line);
-    }
-    let policies = [
-        (
-            "team set red --containers-only true",
-            "only in containers",
-            "team set red --containers-only false",
-        ),
-        ("team suspend red --yes", "suspended", "team resume red"),
-    ];
-    for (policy, reason, undo) in policies {
-        site.ok(&words(policy), "");
-        for line in processes {
-            let output = red.run(line);
-            let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-            assert!(
-                !output.status.success() && text.contains(reason),
-                "{policy}, {line}: {text}"
-            );
-        }
-        site.ok(&words(undo), "");
-    }
-}
-
-#[test]
 fn protection_ends_only_on_request() {
     let site = Secure::start(1);
     let red = Member::of_new_team(&site, "red");
@@ -243,8 +207,27 @@ fn protection_ends_only_on_request() {
         site.ok(&words("apply -f - --yes"), &manifest);
         red.ok("app get wiki -o json").contains("\"hard\"")
     };
+    site.ok(&words("app set wiki -f - --no-deploy"), "image: nginx\n");
     assert!(is_protected_after(""));
     assert!(!is_protected_after(", auth: {}"));
+
+    let [port] = crate::support::free_ports().map(|address| address.port());
+    site.ok(&words(&format!("app set wiki --publish {port} --no-deploy")), "");
+    let protect = "app set wiki --auth hard --no-deploy";
+    refused(&red.run(protect), "which sign-in does not protect");
+    red.ok(&format!("{protect} --publish {port}"));
+    red.ok("app set wiki --env B=c --no-deploy");
+    red.ok(&format!("app set wiki --publish {port}- --no-deploy"));
+    let spec = format!("{{image: nginx, ports: [{{listen: {port}}}]}}");
+    let manifest = format!("kind: app\nname: wiki\nspec: {spec}\n");
+    for (command, file) in [
+        ("apply -f - --yes", &manifest),
+        ("app set wiki -f - --no-deploy", &spec),
+    ] {
+        refused(&run(&mut site.cli(&words(command)), file), "sign-in");
+    }
+    let confirmed = manifest.replace("ports:", "auth: {/: {mode: hard}}, ports:");
+    site.ok(&words("apply -f - --yes"), &confirmed);
 
     // The upload is refused before it is received, also without its size.
     site.ok(&words("team set red --storage 1"), "");
@@ -271,4 +254,15 @@ fn protection_ends_only_on_request() {
         );
         assert!(problem["revision"].is_null(), "{problem}");
     }
+
+    // The content of a replaced file stays on disk for an hour.
+    let replacements = (0..10).take_while(|byte| {
+        let request = client.put(format!("{}/v1/files/small", site.text("/nodes/0/http")));
+        let response = request
+            .bearer_auth(&red.token)
+            .body(vec![*byte; 900 << 10])
+            .send();
+        response.expect("a response").status().is_success()
+    });
+    assert!((4..=6).contains(&replacements.count()));
 }

@@ -67,6 +67,20 @@ fn processes_and_containers_reach_each_other_on_every_node() {
         "one columns",
     );
 
+    // A name leads only to the ports of its own app, although `box` has the port that `twin` wants too.
+    told(&cluster, "app set twin --image shop:1 --tcp --on place=c");
+    told(&cluster, "deploy twin");
+    for (app, fetch) in [("web", FETCH), ("twin", "busybox wget -qO-")] {
+        let run = |url: &str| cluster.cli(&["run", app, "--", "sh", "-c", &format!("{fetch} {url}")]);
+        eventually("`twin` is reachable", || {
+            run("http://twin.internal:$TWIN_PORT/").status.success()
+        });
+        assert!(run("http://box.internal:8000/").status.success(), "{app}");
+        for url in ["http://twin.internal:8000/", "http://box.internal:$DB_PORT/"] {
+            assert!(!run(url).status.success(), "{app}: {url}");
+        }
+    }
+
     let refusal = cluster.refusal(&["app", "set", "onward", "--image", "shop:1"]);
     assert!(refusal.contains("onward.internal"), "{refusal}");
 }

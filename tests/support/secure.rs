@@ -30,12 +30,13 @@ pub fn open_folder() -> tempfile::TempDir {
     dir
 }
 
-fn start(dir: &Path, arguments: &[&str]) -> (Child, Value) {
+fn start(dir: &Path, arguments: &[&str], environment: &[(&str, &str)]) -> (Child, Value) {
     let mut dev = Command::new(ONWARD)
         .args(["dev", "--json"])
         .args(arguments)
         .arg("--dir")
         .arg(dir)
+        .envs(environment.iter().copied())
         .stdout(Stdio::piped())
         .spawn()
         .expect("it starts");
@@ -47,10 +48,19 @@ fn start(dir: &Path, arguments: &[&str]) -> (Child, Value) {
 
 impl Secure {
     pub fn start(count: usize) -> Secure {
+        Secure::start_with(count, &[])
+    }
+
+    /// The nodes have these variables until they are restarted.
+    pub fn start_with(count: usize, environment: &[(&str, &str)]) -> Secure {
         let dir = open_folder();
         let count = count.to_string();
         let arguments = ["--secure", "--nodes", &count, "--base-port", "0"];
-        let (dev, announced) = start(dir.path(), &[&arguments[..], &PATIENT_ELECTIONS].concat());
+        let (dev, announced) = start(
+            dir.path(),
+            &[&arguments[..], &PATIENT_ELECTIONS].concat(),
+            environment,
+        );
         Secure { dev, dir, announced }
     }
 
@@ -64,7 +74,7 @@ impl Secure {
             let text = fs::read_to_string(&file).expect("readable");
             fs::write(&file, edit(&text)).expect("writable");
         }
-        (self.dev, self.announced) = start(self.dir.path(), &[]);
+        (self.dev, self.announced) = start(self.dir.path(), &[], &[]);
     }
 
     pub fn text(&self, place: &str) -> &str {

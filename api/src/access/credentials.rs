@@ -81,6 +81,8 @@ async fn replace(app: &App, call: Call, which: Which) -> Result<bool, Problem> {
             name,
             is_ordered: true,
         } => Command::Certificates(certificates::Command::Renew { name }),
+        // The leader replaces it as soon as it is exposed.
+        Which::AcmeAccountKey => return Ok(true),
         Which::Token(_)
         | Which::Session(_)
         | Which::Invitation(_)

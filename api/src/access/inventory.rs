@@ -32,6 +32,7 @@ pub(super) enum Which {
     AddonPassword(addons::Id),
     WebhookSecret(Name),
     CertificateKey { name: String, is_ordered: bool },
+    AcmeAccountKey,
     KubernetesToken(String),
     DnssecKey(String),
     TsigKey(String),
@@ -65,6 +66,7 @@ impl Which {
                 is_ordered: true,
             } => named("certificate_key", name, "https renew"),
             Which::CertificateKey { name, .. } => named("certificate_key", name, "https put"),
+            Which::AcmeAccountKey => only("acme_account_key", "credential rotate"),
             Which::KubernetesToken(name) => named("kubernetes_token", name, "kubernetes add"),
             Which::DnssecKey(zone) => named("dnssec_key", zone, "dns zone rollover"),
             Which::TsigKey(name) => named("tsig_key", name, "dns key remove"),
@@ -74,7 +76,7 @@ impl Which {
 
     fn after_restore(&self) -> &'static str {
         match self {
-            Which::Token(_) | Which::Session(_) => "valid again, even if it was revoked after the backup",
+            Which::Token(_) | Which::Session(_) => "suspended until `onward recovery resume tokens`",
             Which::Invitation(_) | Which::AgentKey(_) => "as in the backup",
             Which::ClusterKeys => "as in the backup, unless you pass --new-ca",
             Which::RecoveryKey => "the backup's key stays in use",
@@ -82,6 +84,7 @@ impl Which {
             | Which::AddonPassword(_)
             | Which::WebhookSecret(_)
             | Which::CertificateKey { .. }
+            | Which::AcmeAccountKey
             | Which::KubernetesToken(_)
             | Which::DnssecKey(_)
             | Which::TsigKey(_)
@@ -213,7 +216,7 @@ fn issued(view: &dyn View, now: Millis) -> Result<Vec<Credential>, Fault> {
     Ok(found)
 }
 
-/// Those that the cluster's keys decrypt, and that have no alarm of their own.
+/// The credentials that the cluster's keys decrypt, and that have no alarm of their own.
 fn sealed(view: &dyn View) -> Result<Vec<Credential>, Fault> {
     let renewal = access::last_key_renewal(view)?.map(|it| it.revision);
     let since = |which, changed| Credential::new(which, Some(changed), Some(changed) < renewal);
@@ -245,8 +248,11 @@ fn sealed(view: &dyn View) -> Result<Vec<Credential>, Fault> {
             ));
         }
     }
+    let account = certificates::issuers(view)?.account.map(|it| it.directory);
+    let mut is_account_used = false;
     for (name, row) in certificates::list(view, None, usize::MAX)?.items {
         if let Some(issued) = &row.issued {
+            is_account_used |= account.is_some() && issued.directory == account;
             let changed = certificates::key_since(view, &name, &row)?;
             let is_ordered = issued.directory.is_some();
             found.push(Credential {
@@ -254,6 +260,13 @@ fn sealed(view: &dyn View) -> Result<Vec<Credential>, Fault> {
                 ..since(Which::CertificateKey { name, is_ordered }, changed)
             });
         }
+    }
+    if is_account_used {
+        found.push(Credential::new(
+            Which::AcmeAccountKey,
+            certificates::account_key_since(view)?,
+            certificates::is_account_exposed(view)?,
+        ));
     }
     Ok(found)
 }

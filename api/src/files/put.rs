@@ -150,7 +150,7 @@ pub(super) async fn put(
         received += bytes;
         match &left {
             Some(left) if received > left.bytes => Err(over_quota(left, received)),
-            Some(left) => app.failed_uploads.add(left, bytes),
+            Some(left) => app.recent_uploads.add(left, bytes),
             None => Ok(()),
         }
     };
@@ -170,9 +170,6 @@ pub(super) async fn put(
     };
     let digest = digest.to_string();
     let done = app.propose(call, Command::Files(command)).await?;
-    if let Some(left) = left {
-        app.failed_uploads.remove(&left.team, size);
-    }
     done.answer_with(&wire::Content { digest, size })
 }
 

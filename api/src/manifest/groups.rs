@@ -75,6 +75,8 @@ async fn merged(
                 .into());
             }
             let (spec, overridden) = repository_manifest::merge_generated(&row.spec, file);
+            repository_manifest::check_generated_ports(&row.spec, file, &spec)
+                .map_err(|reason| Invalid::new("ports", format!("{name}: {reason}")))?;
             warnings.extend(overridden.iter().map(|it| format!("{name}: {it}")));
             object["spec"] = spec;
         }

@@ -234,7 +234,14 @@ pub(crate) fn draft(
             && manifest.without_auth.contains(&name.0)
             && let Some(row) = apps::get(view, name)?
         {
-            spec.auth = row.spec.auth;
+            spec.auth.clone_from(&row.spec.auth);
+            if let Some(port) = crate::deployments::apps::manifest::new_bypass(&row.spec, spec) {
+                let reason = format!(
+                    "port {port} would bypass the sign-in rules of app `{name}`; remove the port, or put the rules into `auth` \
+                     to keep it open to everyone"
+                );
+                plan.refused = Some(*Problem::from(Invalid::new("ports", reason)).0);
+            }
         }
         let compared = wanted.compared(view)?;
         modified = modified.max(compared.modified);

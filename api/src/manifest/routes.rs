@@ -77,7 +77,7 @@ async fn plan(
             Some(Outcome::Accepted { .. }) | None => None,
         };
         wire::Plan {
-            refused,
+            refused: draft.plan.refused.clone().or(refused),
             ..draft.plan
         }
     })
@@ -89,6 +89,9 @@ async fn apply(app: App, call: Call, LargeJson(mut manifest): LargeJson<wire::Ma
     let objects = Manifest::read_keeping_auth(manifest.objects)?;
     let seen = app.read(Fresh::default(), |view| draft(view, &objects)).await?;
     let mut seen = shown(&app, seen)?;
+    if let Some(refused) = seen.value.plan.refused.take() {
+        return Err(Problem(Box::new(refused)));
+    }
     seen.value.add_secrets(secrets);
     let Some(command) = seen.value.command() else {
         return seen.map(|draft| draft.plan).answer();

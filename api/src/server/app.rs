@@ -3,12 +3,12 @@
 use crate::server::access;
 use crate::server::answer::{Done, ReadResult};
 use crate::server::census::SharedCensus;
-use crate::server::failed_uploads::FailedUploads;
 use crate::server::lookup::Questions;
 use crate::server::members::Members;
 use crate::server::metrics::Metrics;
 use crate::server::problem::{self, CONTENT_INVALID, Problem};
 use crate::server::receiving::Receiving;
+use crate::server::recent_uploads::RecentUploads;
 use crate::server::request::{Call, Fresh};
 use crate::server::sessions::Tickets;
 use crate::server::streams::{StreamPermit, Streams};
@@ -276,7 +276,7 @@ pub(crate) struct Inner {
     pub(crate) members: Members,
     pub(crate) questions: Questions,
     pub(crate) tickets: Tickets,
-    pub(crate) failed_uploads: FailedUploads,
+    pub(crate) recent_uploads: RecentUploads,
     pub(crate) git: onward_servers_git::Server,
     rules: Rules,
     streams: Streams,
@@ -328,7 +328,7 @@ impl App {
                 members,
                 questions: Questions::default(),
                 tickets: Tickets::default(),
-                failed_uploads: FailedUploads::default(),
+                recent_uploads: RecentUploads::default(),
                 git,
                 rules,
                 streams,

@@ -181,6 +181,7 @@ impl Calls {
                 is_linearizable,
             } => respond(stream, link.data_records(apps, is_linearizable).await).await,
             Request::TaskFiles(app) => respond(stream, self.task_files(app).await).await,
+            Request::NameClaim(app) => respond(stream, link.name_claim(app).await).await,
             Request::LogDrains(mut counts) => {
                 let targets = self.log_drains(&counts);
                 counts.retain(|name, _| targets.items.iter().any(|it| it.drain.spec.name == *name));

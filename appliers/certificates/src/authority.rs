@@ -5,7 +5,7 @@ use crate::failure::Failure;
 use crate::transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use instant_acme::{Account, Error, ExternalAccountKey, NewAccount};
+use instant_acme::{Account, AccountBuilder, AccountCredentials, Error, ExternalAccountKey, NewAccount};
 use onward_access::SiteCertificates;
 use onward_node::applier::{Pass, PassError};
 use onward_statemachine::certificates::{self, Command, PendingOrder};
@@ -76,7 +76,7 @@ impl Authority {
         Ok(())
     }
 
-    /// The site's account: the one in the log, unless it is the one that the authority has forgotten.
+    /// The site's account, with a key that no theft has exposed. It is a new one if the CA has `forgotten` the stored one.
     pub(crate) async fn account(&self, pass: &Pass, forgotten: Option<&str>) -> Result<Account, Failure> {
         self.open_account(pass, forgotten)
             .await
@@ -85,41 +85,86 @@ impl Authority {
 
     async fn open_account(&self, pass: &Pass, forgotten: Option<&str>) -> Result<Account, Failure> {
         let mut known = self.account.lock().await;
-        if let Some(account) = known.as_ref().filter(|account| Some(account.id()) != forgotten) {
-            return Ok(account.clone());
-        }
+        let is_exposed = pass.read(certificates::is_account_exposed);
+        let account = match known.take() {
+            Some(account) if Some(account.id()) != forgotten => Some(account),
+            _ if forgotten.is_some() => None,
+            _ => self.stored_account(pass).await?,
+        };
+        let account = match account {
+            Some(account) if is_exposed => self.replace_key(pass, account).await?,
+            Some(account) => account,
+            None => self.create_account(pass).await?,
+        };
+        Ok(known.insert(account).clone())
+    }
+
+    fn builder(&self) -> AccountBuilder {
+        Account::builder_with_http(Box::new(self.transport.clone()))
+    }
+
+    async fn stored_account(&self, pass: &Pass) -> Result<Option<Account>, Failure> {
         let stored = pass
             .read(certificates::issuers)
             .account
-            .filter(|it| it.directory == self.directory && forgotten.is_none());
-        // One from before access was required is left: strangers may have its key.
+            .filter(|it| it.directory == self.directory);
+        // Anyone may have the key of an account from before access was required.
         let stored = stored
             .and_then(|it| self.certificates.keys().open(&it.sealed))
             .filter(|it| !it.is_outdated);
-        let builder = Account::builder_with_http(Box::new(self.transport.clone()));
-        if let Some(credentials) = stored.and_then(|it| serde_json::from_slice(&it.bytes).ok()) {
-            return Ok(known.insert(builder.from_credentials(credentials).await?).clone());
+        match stored.and_then(|it| serde_json::from_slice(&it.bytes).ok()) {
+            Some(credentials) => Ok(Some(self.builder().from_credentials(credentials).await?)),
+            None => Ok(None),
         }
+    }
+
+    /// A key rollover (RFC 8555, section 7.3.5) keeps the account, which CAA records and external bindings may name.
+    async fn replace_key(&self, pass: &Pass, mut account: Account) -> Result<Account, Failure> {
+        let failure = match account.update_key().await {
+            Ok(credentials) => return self.store(pass, &credentials).await.map(|()| account),
+            // The CA has no rollover.
+            Err(Error::Str(reason)) => Failure::Rejected(reason.to_owned()),
+            Err(error) => Failure::from(error),
+        };
+        // The CA rejects the key if a thief has replaced it first, or if the log has missed an earlier rollover.
+        if !matches!(failure, Failure::Rejected(_) | Failure::UnknownAccount) {
+            return Err(failure);
+        }
+        tracing::warn!(%failure, "cannot replace the key of the ACME account; creating a new account");
+        let new = self.create_account(pass).await?;
+        if let Err(error) = account.deactivate().await {
+            tracing::warn!(%error, "cannot deactivate the former ACME account");
+        }
+        Ok(new)
+    }
+
+    async fn create_account(&self, pass: &Pass) -> Result<Account, Failure> {
         let contact = self.config.email.as_ref().map(|email| format!("mailto:{email}"));
         let new = NewAccount {
             contact: &Vec::from_iter(contact.as_deref()),
             terms_of_service_agreed: true,
             only_return_existing: false,
         };
-        let (account, credentials) = builder
+        let (account, credentials) = self
+            .builder()
             .create(&new, self.directory.clone(), self.binding(pass).await?.as_ref())
             .await?;
-        let sealed = self
-            .certificates
-            .keys()
-            .seal(&serde_json::to_vec(&credentials).map_err(Error::from)?)
-            .await;
-        let stored = certificates::Account {
+        self.store(pass, &credentials).await?;
+        Ok(account)
+    }
+
+    async fn store(&self, pass: &Pass, credentials: &AccountCredentials) -> Result<(), Failure> {
+        let json = serde_json::to_vec(credentials).map_err(Error::from)?;
+        let account = certificates::Account {
             directory: self.directory.clone(),
-            sealed: sealed.map_err(Failure::outage)?,
+            sealed: self
+                .certificates
+                .keys()
+                .seal(&json)
+                .await
+                .map_err(Failure::outage)?,
         };
-        propose(pass, Command::SetAccount { account: stored }).await?;
-        Ok(known.insert(account).clone())
+        propose(pass, Command::SetAccount { account }).await
     }
 
     /// The key that binds a new account to one that the site has with the authority (RFC 8555, section 7.3.4).

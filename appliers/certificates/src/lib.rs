@@ -37,6 +37,8 @@ use tokio::task::JoinSet;
 
 /// The maximum number of orders that talk to the CA concurrently.
 const STEPS_MAX: usize = 8;
+/// The time between two attempts to replace an exposed account key.
+const ROLLOVER_RETRY_MS: u64 = 60_000;
 /// How long a new host counts against its app's limit even if the app gives it up.
 const RECENT_MS: u64 = 24 * 3600 * 1000;
 
@@ -68,6 +70,8 @@ struct Term {
     /// The revision of each certificate at which its key was found to open.
     opened: BTreeMap<String, Revision>,
     is_required: bool,
+    /// When the replacement of an exposed account key was last tried.
+    rollover_at: Option<Millis>,
 }
 
 impl Orders {
@@ -188,6 +192,27 @@ impl Orders {
         Ok(lost)
     }
 
+    /// Replaces an exposed account key, even if no order is due.
+    async fn roll_account_key_over(&mut self, pass: &Pass) -> Result<(), PassError> {
+        let now = pass.now();
+        let is_due = self.config.directory().is_some()
+            && self
+                .term
+                .rollover_at
+                .is_none_or(|at| now.since(at) > ROLLOVER_RETRY_MS)
+            && pass.read(certificates::is_account_exposed);
+        if is_due {
+            self.term.rollover_at = Some(now);
+            match Box::pin(self.authority()?.account(pass, None)).await {
+                Ok(_) => self.term.rollover_at = None,
+                Err(failure) => pass.failed(format_args!(
+                    "cannot replace the key of the ACME account: {failure}"
+                )),
+            }
+        }
+        Ok(())
+    }
+
     fn read_stored(&self, pass: &Pass) -> Stored {
         let mut stored = pass.read(|view| {
             let mut stored = Stored {
@@ -301,6 +326,7 @@ impl Applier for Orders {
         {
             self.note(pass, ended).await?;
         }
+        self.roll_account_key_over(pass).await?;
         let stored = self.read_stored(pass);
         if self.config.directory().is_some() || !stored.rows.is_empty() {
             pass.read(|view| self.term.hosts.refresh(view, self.domain.as_deref()));

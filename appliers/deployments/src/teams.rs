@@ -38,7 +38,7 @@ impl Applier for TeamLifeCycle {
             pass.propose(Command::Teams(teams::Command::Suspend { name }))
                 .await?;
         }
-        let servers = BTreeSet::from_iter(pass.status.members.iter().map(|member| member.id));
+        let servers = BTreeSet::from_iter(pass.status.servers().map(|member| member.id));
         let deletions = pass.read(teams::deletions);
         let mut alarms = Vec::new();
         for (team, _) in &deletions {

@@ -74,6 +74,10 @@ impl Link for Connection {
         Box::pin(self.read(Request::TaskFiles(app)))
     }
 
+    fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {
+        Box::pin(self.read(Request::NameClaim(app)))
+    }
+
     fn data_records(
         &self,
         apps: Option<Vec<Name>>,

@@ -17,7 +17,7 @@ pub use remote::RemoteRunners;
 
 use config::DriverKind;
 use local_apps::LocalApps;
-use network::{Firewall, TeamNetwork};
+use network::{Firewall, NameRedirection, TeamNetwork};
 use onward_node::{Apps, Files, Listener, Live, Members, Tasks};
 use onward_runner::{Link, LocalIngress, Offline, Runner, Settings, TeamPolicy, instances_directory};
 use onward_runner_builds::Images;
@@ -179,6 +179,7 @@ impl AppHost {
                 uids,
                 private: runner.private_address(),
                 networks: containers.gateways(),
+                build_network: containers.build_network(),
                 exposes_instances: config.ingress.instance_address.is_some(),
                 firewall: Firewall::of_node(&directory),
                 state: Default::default(),
@@ -255,12 +256,18 @@ impl AppHost {
         let serves = tasks.add_server("ingress", addresses.collect());
         let publishes = tasks.add("published ports", Vec::new());
         let (network, isolates) = (Arc::clone(&self.network), tasks.add("team network", Vec::new()));
+        let names = NameRedirection {
+            routes: ingress.reach().routes(),
+            gateways: self.containers.gateways(),
+            is_active: self.containers.redirects_names(),
+        };
         async move {
             let background = async {
                 tokio::join!(
                     request_logs::write(&ingress, &directory),
                     published.run(publishes),
                     Box::pin(network.run(isolates)),
+                    Box::pin(names.run(&directory)),
                 )
             };
             tokio::join!(
@@ -297,8 +304,7 @@ pub async fn stop_instances(data_dir: &Path, grace: Duration) -> Result<(), Driv
     let directory = config::folder(data_dir);
     onward_runner_drivers::stop_all(&instances_directory(&directory), grace).await?;
     if let Ok(directory) = std::path::absolute(directory) {
-        // A node that cannot run `nft` has no table.
-        let _ = Firewall::of_node(&directory).remove().await;
+        network::remove_tables(&directory).await;
     }
     Ok(())
 }

@@ -9,10 +9,11 @@ use crate::shares::Shares;
 use ipnet::{IpNet, Ipv4Net};
 use nix::sys::socket::{setsockopt, sockopt};
 use onward_node::alarms::HostAlarm;
+use onward_node::name_addresses;
 use onward_node::{BoxFuture, Live, Task};
-use onward_statemachine::deployments::addons::replication::Port;
+use onward_statemachine::deployments::addons::replication::{Port, is_port_name};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::Exposure;
+use onward_statemachine::deployments::instances::{Exposure, PRIVATE_PORTS};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -48,7 +49,7 @@ pub trait Callers: Send + Sync {
 /// The ports of this node.
 pub struct Published {
     pub permitted: Live<Permitted>,
-    /// The address at which plain processes reach other apps.
+    /// The node's own loopback address, at which processes reach all private ports.
     pub private: Ipv4Addr,
     /// The network of each app's containers, with the address of its gateway.
     pub gateways: Live<BTreeMap<Name, Ipv4Net>>,
@@ -128,7 +129,7 @@ impl Published {
                     .copied()
                     .chain([Ipv4Net::new_assert(self.private, 8)]),
             );
-            add_private(&declared, &networks, &mut wanted);
+            add_private(&declared, &networks, self.private, &mut wanted);
             let count = open.len();
             open.retain(|address, open| wanted.get(address) == Some(&open.target));
             if open.len() < count {
@@ -277,10 +278,20 @@ fn published(
     wanted
 }
 
-/// Adds the private ports, at the address of each network. They take precedence over the published ports of other apps.
+/// The loopback addresses of the private names that lead to a port of an app.
+pub fn name_addresses_of(node: Ipv4Addr, app: &Name, port: u16) -> Vec<Ipv4Addr> {
+    let own = (!is_port_name(app)).then(|| name_addresses::for_processes(node, app));
+    let of_addons = PRIVATE_PORTS
+        .contains(&port)
+        .then(|| name_addresses::addons_for_processes(node));
+    own.into_iter().chain(of_addons).collect()
+}
+
+/// Adds the private ports, at the address of each network and of their names. They take precedence over the published ports of other apps.
 fn add_private(
     declared: &BTreeMap<Name, Exposure>,
     networks: &[Ipv4Net],
+    node: Ipv4Addr,
     wanted: &mut BTreeMap<SocketAddr, Target>,
 ) {
     for (app, Exposure { private, .. }) in declared {
@@ -293,12 +304,14 @@ fn add_private(
                 (Ipv6Addr::UNSPECIFIED, port).into(),
             ];
             let wildcard = wildcards.into_iter().find(|address| wanted.contains_key(address));
-            for network in networks {
+            let of_names = name_addresses_of(node, app, port).into_iter();
+            let of_names = of_names.map(|address| Ipv4Net::new_assert(address, 8));
+            for network in networks.iter().copied().chain(of_names) {
                 let address = SocketAddr::from((network.addr(), port));
                 let target = Target {
                     app: app.clone(),
                     port: None,
-                    clients: Some(*network),
+                    clients: Some(network),
                     private: BTreeMap::new(),
                 };
                 match wanted.get_mut(&wildcard.unwrap_or(address)) {
@@ -411,7 +424,13 @@ mod tests {
             ports: vec![PORT..=PORT],
         };
         let mut wanted = published(&declared, &permitted, &mut BTreeMap::new());
-        add_private(&declared, &["172.18.0.1/16".parse().unwrap()], &mut wanted);
+        add_private(
+            &declared,
+            &["172.18.0.1/16".parse().unwrap()],
+            Ipv4Addr::LOCALHOST,
+            &mut wanted,
+        );
+        wanted.retain(|address, _| !address.ip().is_loopback());
         wanted
     }
 

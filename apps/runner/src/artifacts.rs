@@ -1,6 +1,7 @@
 //! The results of builds: found on this node, fetched from another node, or built.
 
 use crate::Settings;
+use crate::build_slots::BuildSlots;
 use crate::disk_guard::Writer;
 use crate::disk_space::DiskSpace;
 use crate::environment::{Environment, Workload};
@@ -73,6 +74,7 @@ pub(crate) struct Artifacts {
     /// The directory of the build caches.
     pub(crate) caches: PathBuf,
     pub(crate) runtimes: Runtimes,
+    pub(crate) slots: BuildSlots,
     pub(crate) settings: Live<Settings>,
 }
 
@@ -163,6 +165,7 @@ impl Artifacts {
             Recipe::Detected(_) => self.images.clone(),
             _ => self.sources.images(code),
         };
+        let _slot = self.slots.take(assignment.team_name(code.app)).await;
         let make = Box::pin(async { Ok(images.make(order).await?) });
         let made = writers.build(assignment.team_name(code.app), Writer::ImageBuilds, make);
         Ok(Artifact::Image(made.await?))
@@ -244,6 +247,10 @@ impl Artifacts {
             }
         }
         let assignment = self.sources.link.assignment();
+        let _slot = match workload {
+            Workload::Files => None,
+            _ => self.slots.take(assignment.team_name(app)).await,
+        };
         let cgroups = &self.environment.teams.cgroups;
         let team = assignment
             .team(app)

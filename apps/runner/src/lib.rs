@@ -13,6 +13,7 @@ mod assignment;
 mod backup_quota;
 mod backups;
 mod batcher;
+mod build_slots;
 mod cleanup;
 mod commands;
 mod data;

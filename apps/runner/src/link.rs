@@ -68,6 +68,9 @@ pub trait Link: Send + Sync + 'static {
 
     /// What the app's current [`DataTask`](crate::DataTask) reads. Linearizable. From feature level 12 on.
     fn task_files(&self, app: Name) -> Call<'_, TaskFiles>;
+
+    /// As [`teams::claim`](onward_statemachine::teams::claim). Linearizable. From feature level 13 on.
+    fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>>;
 }
 
 /// What the servers know about an instance that a node has found on its machine.

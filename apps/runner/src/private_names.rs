@@ -5,12 +5,12 @@
 
 use crate::platform::Platform;
 use crate::{Assignment, CatalogEntry};
+use onward_node::name_addresses;
 use onward_runner_host::files::write_in_place;
 use onward_runner_host::team_users::Team;
 use onward_runner_host::user::{HOSTS, User};
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::teams;
-use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 use std::fs;
 use std::io;
@@ -21,7 +21,7 @@ use tokio::sync::Mutex;
 
 /// The private names of this node.
 pub(crate) struct PrivateNames {
-    /// Of loopback, and another for each node: several may share a machine.
+    /// The loopback address at which all private ports are open, for processes that cannot resolve the names.
     pub(crate) address: Ipv4Addr,
     /// The directory with the `hosts` file of each team.
     instances: PathBuf,
@@ -35,9 +35,8 @@ pub(crate) struct PrivateNames {
 impl PrivateNames {
     /// `scope` tells the node from all others.
     pub(crate) fn new(instances: &Path, scope: &str, zone: &str, platform: Arc<dyn Platform>) -> Self {
-        let digest = Sha256::digest(scope);
         PrivateNames {
-            address: Ipv4Addr::new(127, digest[0] | 128, digest[1], digest[2].clamp(1, 254)),
+            address: name_addresses::loopback(scope),
             instances: instances.to_owned(),
             zone: zone.trim_end_matches('.').to_owned(),
             platform,
@@ -45,8 +44,12 @@ impl PrivateNames {
         }
     }
 
-    /// The apps that a team knows, by their stored and their short names: its own, and those that are shared with it.
-    fn known<'a>(&self, assignment: &'a Assignment, team: &str) -> BTreeMap<Name, &'a CatalogEntry> {
+    /// The apps that a team knows, by their stored and their short names: its own, and the ones that are shared with it.
+    fn known<'a>(
+        &self,
+        assignment: &'a Assignment,
+        team: &str,
+    ) -> BTreeMap<Name, (&'a Name, &'a CatalogEntry)> {
         // Pods cannot reach private ports.
         if !self.platform.isolates_apps() {
             return BTreeMap::new();
@@ -57,11 +60,15 @@ impl PrivateNames {
                 .iter()
                 .filter(|(_, entry)| entry.is_open_to(team) && entry.private_port.is_some())
         };
-        let mut known = BTreeMap::from_iter(open().map(|(app, entry)| (app.clone(), entry)));
+        let mut known = BTreeMap::from_iter(open().map(|(app, entry)| (app.clone(), (app, entry))));
         let is_own = |app: &Name| assignment.team_name(app) == team;
         for (app, entry) in open().filter(|(app, _)| is_own(app)) {
             let short = teams::short_name(team, &app.0).map(|name| Name(name.to_owned()));
-            known.extend(short.filter(|name| !is_own(name)).map(|name| (name, entry)));
+            known.extend(
+                short
+                    .filter(|name| !is_own(name))
+                    .map(|name| (name, (app, entry))),
+            );
         }
         known.retain(|app, _| name_of(app) != self.zone);
         known
@@ -71,7 +78,7 @@ impl PrivateNames {
     pub(crate) fn used_apps(&self, assignment: &Assignment, own: &Name, spec: &Spec) -> Vec<(Name, u16)> {
         let team = assignment.team_name(own);
         let mut apps = self.known(assignment, team);
-        apps.retain(|app, entry| {
+        apps.retain(|app, (_, entry)| {
             let is_valid_name = !app.0.starts_with(|first: char| first.is_ascii_digit());
             // Variables override the app's own defaults, so sharing an app must not add any.
             let is_used = spec
@@ -81,13 +88,20 @@ impl PrivateNames {
             is_valid_name && !entry.serves_addon && is_used
         });
         apps.into_iter()
-            .filter_map(|(app, entry)| Some((app, entry.private_port?)))
+            .filter_map(|(app, (_, entry))| Some((app, entry.private_port?)))
             .collect()
     }
 
-    /// The names that the apps of a team can resolve.
-    pub(crate) fn known_to(&self, assignment: &Assignment, team: &str) -> Vec<String> {
-        self.known(assignment, team).keys().map(name_of).collect()
+    /// The names that the containers of a team can resolve, with their addresses.
+    pub(crate) fn for_containers(&self, assignment: &Assignment, team: &str) -> Vec<(String, Ipv4Addr)> {
+        let address = |entry: &CatalogEntry| match entry.private_port {
+            Some(port) if !entry.serves_addon => name_addresses::for_containers(port),
+            _ => name_addresses::CONTAINER_ADDONS,
+        };
+        let known = self.known(assignment, team).into_iter();
+        known
+            .map(|(name, (_, entry))| (name_of(&name), address(entry)))
+            .collect()
     }
 
     fn hosts_file(&self, team: Option<&Team>) -> PathBuf {
@@ -108,8 +122,15 @@ impl PrivateNames {
     /// The machine's names, and the private names that an app may know.
     fn hosts_text(&self, assignment: &Assignment, app: &Name) -> String {
         let own = fs::read_to_string(HOSTS).unwrap_or_default();
-        let names = self.known_to(assignment, assignment.team_name(app));
-        let lines = names.iter().map(|name| format!("{} {name}\n", self.address));
+        let address = |app: &Name, entry: &CatalogEntry| {
+            if entry.serves_addon {
+                name_addresses::addons_for_processes(self.address)
+            } else {
+                name_addresses::for_processes(self.address, app)
+            }
+        };
+        let known = self.known(assignment, assignment.team_name(app)).into_iter();
+        let lines = known.map(|(name, (app, entry))| format!("{} {}\n", address(app, entry), name_of(&name)));
         format!("{own}\n{}", lines.collect::<String>())
     }
 

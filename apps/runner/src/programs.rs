@@ -127,7 +127,7 @@ impl Programs {
                 image: id,
                 run,
                 container: spec.container.clone(),
-                hosts: self.names.known_to(&assignment, assignment.team_name(app)),
+                hosts: self.names.for_containers(&assignment, assignment.team_name(app)),
                 heeds_image: spec.lineage.heeds_source,
                 fills_data: spec.lineage.findings.fills_data,
                 limits: self.settings.get().limits,

@@ -217,6 +217,7 @@ impl Runner {
             exchange,
             platform: platform.clone(),
             caches: directory.join(CACHES),
+            slots: crate::build_slots::BuildSlots::for_this_machine(),
             runtimes: Runtimes::new(directory.join(RUNTIMES)),
             settings: settings.clone(),
         });

@@ -59,7 +59,7 @@ impl Succession {
     pub(crate) async fn run(&self) {
         loop {
             let seen = self.link.assignment().revision;
-            // Whoever needs the files reports the error.
+            // The next user of the files reports the error.
             if self.settle().await.is_ok() {
                 self.link.changed(seen).await;
             }
@@ -90,7 +90,7 @@ impl Locations {
         let file = self.directory.join(FILE);
         let before: Option<Owners> = match fs::read(&file) {
             Ok(json) => Some(serde_json::from_slice(&json).unwrap_or_default()),
-            // The files from before this record are those of the present owners.
+            // The files from before this record belong to the present owners.
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };

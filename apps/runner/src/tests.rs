@@ -204,6 +204,9 @@ impl Link for Host {
     fn task_files(&self, _: Name) -> Call<'_, TaskFiles> {
         unavailable()
     }
+    fn name_claim(&self, _: Name) -> Call<'_, Option<Revision>> {
+        unavailable()
+    }
     fn data_records(&self, _: Option<Vec<Name>>, _: bool) -> Call<'_, BTreeMap<Name, NodeRecord>> {
         unavailable()
     }

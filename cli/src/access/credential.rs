@@ -50,6 +50,7 @@ pub struct Rotate {
 async fn list(session: &mut Session<'_>, List { exposed }: List) -> Result {
     let mut found = session.client.credential_list().await?;
     found.value.items.retain(|it| it.exposed || !exposed);
+    crate::cluster::recovery::warn_of_suspended_tokens(session).await;
     let now = session.now;
     session.output.show(&found, |found| {
         let titles = [

@@ -163,6 +163,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let tokens = session
         .list(None, async |client, page| client.token_list(page).await)
         .await?;
+    crate::cluster::recovery::warn_of_suspended_tokens(session).await;
     let now = session.now;
     session.output.show(&tokens, |tokens| {
         let mut table = Table::new(&["NAME", "ROLES", "EXPIRES", "USED"], &["CREATED", "CREATED BY"]);

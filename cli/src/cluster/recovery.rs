@@ -2,13 +2,40 @@
 
 use crate::shell::{Cell, Failure, Result, Session, Table, age, commands, examples};
 use clap::Args;
-use onward_api_client::client::Paging;
+use onward_api_client::client::{Error, Paging};
 use onward_api_client::wire::recovery::{PausedWork, Selection};
+
+/// The ID of the paused work that accepts the tokens from before a recovery.
+const TOKENS: &str = "tokens";
+
+/// What an administrator has to do after a restore or a forced activation.
+pub(super) async fn token_advice(session: &Session<'_>) -> Option<&'static str> {
+    let is_paused = match session.client.recovery().await {
+        Ok(status) => status.value.paused.iter().any(|work| work.id == TOKENS),
+        Err(error) => rejects_token(&error),
+    };
+    is_paused.then_some(
+        "the tokens from before the recovery are suspended, because a revocation may be among the lost writes; on a server's \
+         Unix socket, revoke such tokens again, and accept the others with `onward recovery resume tokens`",
+    )
+}
+
+/// Keeps a list of tokens from suggesting that they work.
+pub(crate) async fn warn_of_suspended_tokens(session: &mut Session<'_>) {
+    if let Some(advice) = token_advice(session).await {
+        session.output.message(&format!("warning: {advice}"));
+    }
+}
+
+/// Whether a server has rejected the caller's token because of a recovery.
+pub(super) fn rejects_token(error: &Error) -> bool {
+    error.problem().is_some_and(|it| it.code == "token_suspended")
+}
 
 commands! {
     /// Commands for a restored cluster.
     Command by run {
-        /// Show the last restore, and list the destructive work that it paused
+        /// Show the last restore, and list the destructive work and the tokens that it paused
         #[command(after_help = examples!["recovery status", "recovery status -o json"])]
         Status(()) => status,
         /// End a restore drill, so that this cluster acts on the site
@@ -17,10 +44,10 @@ commands! {
         /// external databases and sends notifications. Apps stay stopped, and paused work stays paused.
         #[command(after_help = examples!["recovery end-drill", "recovery end-drill --yes"])]
         EndDrill(EndDrill) => end_drill,
-        /// Resume paused work
-        #[command(after_help = examples!["recovery resume reboot/3 power/S1001", "recovery resume --all --yes"])]
+        /// Resume paused work, or accept the tokens from before the recovery
+        #[command(after_help = examples!["recovery resume tokens", "recovery resume reboot/3 power/S1001", "recovery resume --all --yes"])]
         Resume(Choice) => resume,
-        /// Cancel paused work
+        /// Cancel paused work, or revoke the tokens from before the recovery
         #[command(after_help = examples!["recovery cancel addon/shop/postgres", "recovery cancel --all"])]
         Cancel(Choice) => cancel,
     }
@@ -136,7 +163,10 @@ async fn resume(session: &mut Session<'_>, choice: Choice) -> Result {
 
 async fn cancel(session: &mut Session<'_>, choice: Choice) -> Result {
     let works = chosen(session, &choice).await?;
-    if choice.all && !works.is_empty() {
+    if works.iter().any(|work| work.id == TOKENS) {
+        let question = "cancel the paused work, and revoke every token from before the recovery";
+        session.output.confirm(question, choice.yes)?;
+    } else if choice.all && !works.is_empty() {
         let question = format!("cancel all paused work (requests: {})", works.len());
         session.output.confirm(&question, choice.yes)?;
     }

@@ -1,5 +1,6 @@
 //! `onward standby`.
 
+use super::recovery;
 use crate::deployments::node::data;
 use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, count, exact, examples};
 use clap::Args;
@@ -324,7 +325,13 @@ async fn force(session: &mut Session<'_>, standby: &Standby, site: &[&Server], y
         has_joined,
         "check that they are running; it is safe to run this command again",
     )
-    .await?;
+    .await;
+    let advice = recovery::token_advice(session).await;
+    let done =
+        done.map_err(|failure| failure.and(&advice.map(|it| format!("; {it}")).unwrap_or_default()))?;
+    if let Some(advice) = advice {
+        session.output.message(advice);
+    }
     session.output.done(&done, |done| {
         format!(
             "the standby site is now active as cluster {}; it continues from revision {}. Remove the old site's URLs from your clients and logins",
@@ -351,7 +358,13 @@ async fn wait_for(
     let expected = awaited.clone();
     while Instant::now() < deadline {
         // A server that has just discarded its state does not know the caller's token yet, so every error is retried.
-        if let Ok(standby) = client.standby().await {
+        let standby = client.standby().await;
+        if standby.as_ref().is_err_and(recovery::rejects_token) {
+            return Err(Failure::Unknown(
+                "the standby site is now active, but this token cannot check that all of its servers have followed".to_owned(),
+            ));
+        }
+        if let Ok(standby) = standby {
             let has_arrived = |before: &&Server| {
                 let now = standby
                     .value

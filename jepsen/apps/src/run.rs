@@ -91,6 +91,7 @@ async fn operate(site: &Site, plan: &Plan) {
         let mut state = site.lock();
         if index % CHECK_INTERVAL == 0 {
             state.check_backups();
+            state.check_owners();
             state.check_status();
         }
         if state.violation.is_some() {
@@ -103,6 +104,7 @@ async fn operate(site: &Site, plan: &Plan) {
     operator::settle(&operator).await;
     let mut state = site.lock();
     state.check_backups();
+    state.check_owners();
     state.check_rows();
 }
 

@@ -9,7 +9,7 @@ use crate::host::copier::Archive;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::trash;
 use onward_statemachine::files::Digest;
-use onward_statemachine::{Fault, Millis, View};
+use onward_statemachine::{Fault, Millis, Revision, View};
 use rand::rngs::ChaCha8Rng;
 use rand::{RngExt, SeedableRng};
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +47,8 @@ pub struct State {
     /// The ledgers of the previews and databases in the trash, as of their deletion.
     pub trashed: BTreeMap<trash::Id, (Name, Ledger)>,
     pub last_write: u32,
+    /// `last_write` at each revision that has assigned a name to a team.
+    pub last_write_at: BTreeMap<Revision, u32>,
     pub excluded: BTreeSet<KnownFault>,
     /// The first one.
     pub violation: Option<Violation>,
@@ -67,6 +69,7 @@ impl Site {
             ledgers: BTreeMap::new(),
             trashed: BTreeMap::new(),
             last_write: 0,
+            last_write_at: BTreeMap::new(),
             excluded,
             violation: None,
             trace: is_traced.then(Vec::new),

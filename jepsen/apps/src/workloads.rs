@@ -8,7 +8,7 @@ use onward_statemachine::deployments::jobs::{Job, QueueOptions};
 use onward_statemachine::{Fault, View};
 
 pub const BRANCH: &str = "next";
-/// The team that owns [`Workload::Notes`] and [`Workload::Shop`], if the plan creates it.
+/// The team that owns [`Workload::Notes`] and [`Workload::Shop`] if the plan creates it, and the names that it claims.
 pub const TEAM: &str = "lab";
 /// The services of [`Workload::Blog`].
 pub const SERVICES: [&str; 2] = ["db", "web"];

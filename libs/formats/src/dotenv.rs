@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Limits the growth of values through references.
 const VALUE_BYTES_MAX: usize = 1 << 20;
+/// The size of all values together may exceed that of the file by this much.
+const GROWTH_BYTES_MAX: usize = 4 << 20;
 /// An apostrophe within single quotes, as tools that print shell assignments write it.
 const SHELL_APOSTROPHE: &str = r"'\''";
 
@@ -14,6 +16,8 @@ struct Parsed {
     variables: BTreeMap<String, Variable>,
     /// The lines whose values refer to a variable that is not defined earlier. Such references are not expanded.
     unresolved: Vec<usize>,
+    /// How much the values may still take.
+    bytes_left: usize,
 }
 
 #[derive(Debug)]
@@ -76,7 +80,10 @@ pub fn importable(
 }
 
 fn parse(text: &str) -> Result<Parsed, Error> {
-    let mut parsed = Parsed::default();
+    let mut parsed = Parsed {
+        bytes_left: text.len() + GROWTH_BYTES_MAX,
+        ..Parsed::default()
+    };
     let mut rest = text;
     let mut line = 1;
     while !rest.is_empty() {
@@ -98,6 +105,8 @@ impl Parsed {
                 None | Some('"') => self.expand(&text, quote.is_some(), line)?,
                 Some(_) => text,
             };
+            let left = self.bytes_left.checked_sub(value.len());
+            self.bytes_left = left.ok_or("references make the values too large (maximum 4 MiB in total)")?;
             self.variables.insert(name.to_owned(), Variable { value, line });
         }
         Ok(after)
@@ -108,11 +117,15 @@ impl Parsed {
     fn expand(&mut self, text: &str, has_escapes: bool, line: usize) -> Result<String, &'static str> {
         let mut value = String::new();
         let mut rest = text;
+        // Without this bound, each unclosed reference would search the whole rest of the value.
+        let unclosed = text.len() - text.rfind('}').map_or(0, |at| at + 1);
         while let Some(first) = rest.chars().next() {
             if has_escapes && let Some(character) = escape(rest) {
                 value.push(character);
                 rest = &rest[2..];
-            } else if let Some((name, default, after)) = reference(rest) {
+            } else if rest.len() > unclosed
+                && let Some((name, default, after)) = reference(rest)
+            {
                 let defined = self.variables.get(name).map(|variable| variable.value.as_str());
                 match (defined, default) {
                     (None | Some(""), Some(default)) => value.push_str(default),

@@ -74,7 +74,7 @@ alarms! {
 
     /// A restore has paused destructive work.
     WorkPaused { count: usize } ("paused_work", "backups", Warning, "restore-drills.md#restore-drills-and-paused-work") {
-        about_site(format!("destructive work is paused after a restore (requests: {count})"))
+        about_site(format!("work or tokens are paused after a recovery (items: {count})"))
             .command("; list it with ", "recovery status")
             .then(", and resume or cancel it")
     }

@@ -22,8 +22,9 @@ impl Settling<'_> {
             self.last.index += FORK_GAP;
             return self.land(Command::Batch(first)).map(drop);
         }
-        if level < recovery::FEATURE_LEVEL {
-            let level = recovery::FEATURE_LEVEL;
+        let required = self.disk.read(recovery::level_of_restore)?;
+        if level < required && cause == Cause::Restore {
+            let level = required;
             first.insert(0, Command::System(system::Command::RaiseFeatureLevel { level }));
         }
         let is_first = self.disk.read(recovery::skips)?.is_empty();

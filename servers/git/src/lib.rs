@@ -17,6 +17,7 @@ mod turns;
 
 pub use context::{Api, Context, Merge};
 pub use error::Error;
+pub use packets::request as read_push_request;
 pub use repositories::{Repositories, mirror_contents};
 pub use server::{Fetch, Server, advertise_push};
 pub use service::{Service, lfs_unsupported, repository_name};

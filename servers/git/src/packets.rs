@@ -21,7 +21,7 @@ pub(crate) struct Update {
 
 /// What a client sends before the pack of a push.
 #[derive(Debug, Default)]
-pub(crate) struct Request {
+pub struct Request {
     pub(crate) updates: Vec<Update>,
     /// Whether the client accepts progress messages.
     pub(crate) has_sideband: bool,
@@ -65,7 +65,7 @@ pub(crate) fn advertisement(refs: &Refs) -> Vec<u8> {
 }
 
 /// Reads what stands before the pack of a push.
-pub(crate) async fn request(body: &mut (impl AsyncRead + Unpin)) -> io::Result<Request> {
+pub async fn request(body: &mut (impl AsyncRead + Unpin)) -> io::Result<Request> {
     let invalid = || io::Error::other("invalid git push request");
     let mut request = Request::default();
     for _ in 0..=2 * REFS_MAX {

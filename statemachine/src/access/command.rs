@@ -251,8 +251,9 @@ pub enum Refusal {
     )]
     OutlivesCaller { token: String, left_ms: u64 },
     #[error(
-        "token `{token}` comes from the backup, and is rejected because this cluster is a restore drill; use the \
-         server's Unix socket, or create a new token there"
+        "token `{token}` is suspended, because it predates a restore, a restore drill or a forced activation of this \
+         cluster; on a server's Unix socket, an administrator can repeat any lost revocations, and accept the other tokens with \
+         `onward recovery resume tokens`"
     )]
     TokenSuspended { token: String },
     #[error(

@@ -169,9 +169,13 @@ pub(super) fn revoke_person(view: &dyn View, name: &str) -> Decision<Event, Refu
     Ok(accepted)
 }
 
-/// When the visitors of all apps were last signed out.
+/// When the visitors of all apps were last signed out. A recovery counts, because it may have lost the sign-out of a person.
 pub fn visitors_signed_out(view: &dyn View) -> Result<Option<Millis>, Fault> {
-    VISITORS_SIGNED_OUT.get(view, &())
+    let requested = VISITORS_SIGNED_OUT.get(view, &())?;
+    if crate::log::system::gate(view)?.feature_level < super::INVENTORY_FEATURE_LEVEL {
+        return Ok(requested);
+    }
+    Ok(requested.max(crate::recovery::last(view)?.map(|it| it.at)))
 }
 
 impl Grants {

@@ -92,7 +92,12 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 }),
             );
         }),
-        Event::AccountSet { account } => change_issuers(txn, |row| row.account = Some(account)),
+        Event::AccountSet { account } => {
+            if system::gate(txn)?.feature_level >= INVENTORY_FEATURE_LEVEL {
+                ACCOUNT_KEY.put(txn, &(), &ctx.revision);
+            }
+            change_issuers(txn, |row| row.account = Some(account))
+        }
         Event::AuthoritySet { certificate } => change_issuers(txn, |row| {
             (row.authority, row.changed) = (Some(certificate), ctx.revision);
         }),

@@ -5,8 +5,8 @@
 //!
 //! Private keys come sealed, and nothing here reads a certificate: whoever proposes one says what it is for.
 //!
-//! Owns the tables `certificates`, `certificate pairs`, `certificate hosts`, `certificate issuers`, `certificate orders` and
-//! `certificate renewals`. Limits: [`HOSTS_MAX`], [`PAIR_BYTES_MAX`], [`ORDER_URL_BYTES_MAX`].
+//! Owns the tables `certificates`, `certificate pairs`, `certificate hosts`, `certificate issuers`, `certificate orders`,
+//! `certificate renewals`, `certificate keys` and `acme account key`. Limits: [`HOSTS_MAX`], [`PAIR_BYTES_MAX`], [`ORDER_URL_BYTES_MAX`].
 
 mod check;
 mod command;
@@ -19,8 +19,9 @@ pub use command::{Command, Refusal, check_name, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
 pub use query::{
-    are_known, are_orders_stored, best_for, domains_allow, get, is_within, issuers, key_since, list,
-    next_valid_from, pair, pending_order, pending_orders, renewal_time, wildcard_above,
+    account_key_since, are_known, are_orders_stored, best_for, domains_allow, get, is_account_exposed,
+    is_within, issuers, key_since, list, next_valid_from, pair, pending_order, pending_orders, renewal_time,
+    wildcard_above,
 };
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,4 +1,5 @@
 use super::types::*;
+use crate::access;
 use crate::core::{Fault, Millis, Order, Page, Range, Revision, View};
 use crate::log::system;
 
@@ -33,6 +34,19 @@ pub fn pair(view: &dyn View, name: &str) -> Result<Option<Pair>, Fault> {
 /// The revision at which a certificate got its private key. For one from before feature level 13, that of its last change.
 pub fn key_since(view: &dyn View, name: &str, row: &Certificate) -> Result<Revision, Fault> {
     Ok(KEYS.get(view, &name.to_owned())?.unwrap_or(row.modified))
+}
+
+/// When the ACME account got its key; `None` if that was below feature level 13.
+pub fn account_key_since(view: &dyn View) -> Result<Option<Revision>, Fault> {
+    ACCOUNT_KEY.get(view, &())
+}
+
+/// Whether the cluster's keys from before their last rotation reveal the key of the ACME account.
+pub fn is_account_exposed(view: &dyn View) -> Result<bool, Fault> {
+    let renewal = access::last_key_renewal(view)?.map(|it| it.revision);
+    Ok(account_key_since(view)? < renewal
+        && system::gate(view)?.feature_level >= access::INVENTORY_FEATURE_LEVEL
+        && issuers(view)?.account.is_some())
 }
 
 pub fn pending_order(view: &dyn View, name: &str) -> Result<Option<PendingOrder>, Fault> {

@@ -126,6 +126,17 @@ pub(super) const RENEWALS: Table<String, Millis> =
     Table::new(keys::CERTIFICATE_RENEWALS, "certificate renewals");
 /// When each certificate was last replaced by another one. There are no rows from before feature level 13.
 pub(super) const KEYS: Table<String, Revision> = Table::new(keys::CERTIFICATE_KEYS, "certificate keys");
+/// When the account last got a key. There is no row from before feature level 13.
+pub(super) const ACCOUNT_KEY: Table<(), Revision> = Table::new(keys::ACME_ACCOUNT_KEY, "acme account key");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&CERTIFICATES, &PAIRS, &HOSTS, &ISSUERS, &ORDERS, &RENEWALS, &KEYS];
+pub(crate) const TABLES: Tables = &[
+    &CERTIFICATES,
+    &PAIRS,
+    &HOSTS,
+    &ISSUERS,
+    &ORDERS,
+    &RENEWALS,
+    &KEYS,
+    &ACCOUNT_KEY,
+];

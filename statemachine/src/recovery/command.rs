@@ -78,6 +78,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             if cause == Cause::Restore {
                 events.extend(pause_unfinished(view, ctx)?);
             }
+            events.extend(work::tokens(view, ctx.revision)?.map(|work| Event::Paused { work }));
         }
         Command::EndDrill => {
             if !super::is_drill(view)? {
@@ -88,7 +89,8 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
         }
         Command::Resume { id } => {
             let work = listed(view, id)?;
-            if super::is_drill(view)? {
+            // Tokens act on nothing outside the cluster.
+            if super::is_drill(view)? && id != work::TOKENS {
                 return Err(Stop::Refuse(Refusal::Drill));
             }
             events.push(Event::Resumed { work });

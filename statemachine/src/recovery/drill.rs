@@ -21,7 +21,8 @@ pub fn is_drill(view: &dyn View) -> Result<bool, Fault> {
 /// Whether a token that was created at this revision is rejected.
 pub(crate) fn suspends_token(view: &dyn View, created: Revision) -> Result<bool, Fault> {
     let through = drill(view)?.and_then(|drill| drill.suspends_tokens);
-    Ok(through.is_some_and(|through| created <= through))
+    let before = super::work::tokens_paused_before(view)?;
+    Ok(through.is_some_and(|through| created <= through) || before.is_some_and(|before| created < before))
 }
 
 /// The refusal to decrypt a secret, if it gives access to an external add-on or to its server.

@@ -1,5 +1,6 @@
 use super::Work;
 use super::types::*;
+use crate::access;
 use crate::core::{Fault, Millis, Range, Revision, View, Violation};
 use crate::log::{journal, standby, system};
 use std::collections::BTreeMap;
@@ -20,6 +21,15 @@ pub struct Lost {
 
 pub fn last(view: &dyn View) -> Result<Option<Recovery>, Fault> {
     LAST.get(view, &())
+}
+
+/// The feature level that a restore of this state requires. Lower levels cannot suspend tokens.
+pub fn level_of_restore(view: &dyn View) -> Result<u32, Fault> {
+    Ok(if access::is_required(view)? {
+        access::INVENTORY_FEATURE_LEVEL
+    } else {
+        FEATURE_LEVEL
+    })
 }
 
 /// The last shared revision of each recovery, by the revision at which the cluster continued. Forced activations below

@@ -1,18 +1,22 @@
-//! The kinds of destructive work that a restore pauses.
+//! The kinds of work that a recovery pauses.
 
 use super::query::is_paused;
+use super::types::PAUSED;
 use crate::Command;
 use crate::core::{Fault, Millis, Revision, View, every};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::{addons, pushes};
+use crate::log::system;
 use crate::machines::registry::{self, Machine, Selector, Serial, State};
 use crate::machines::{boots, power, provisioning, reboots};
-use crate::teams;
+use crate::{access, teams};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
 /// How many machines are read at a time.
 const PAGE: usize = 1000;
+/// The ID of [`Work::Tokens`].
+pub const TOKENS: &str = "tokens";
 
 /// One request for something that cannot be undone. Its revision or time tells it from a later request for the same
 /// object, which is not paused.
@@ -56,6 +60,10 @@ pub enum Work {
         team: String,
         requested: Revision,
     },
+    /// Accepting the tokens that were created before a recovery. The lost part of the log may have revoked any of them.
+    Tokens {
+        before: Revision,
+    },
 }
 
 impl Work {
@@ -70,6 +78,7 @@ impl Work {
             Work::AddonRemoval { id, .. } => format!("addon/{}/{}", id.app, id.kind),
             Work::PreviewExpiry { app, .. } => format!("preview/{app}"),
             Work::TeamDeletion { team, .. } => format!("team/{team}"),
+            Work::Tokens { .. } => TOKENS.to_owned(),
         }
     }
 
@@ -139,6 +148,7 @@ impl Work {
             Work::TeamDeletion { team, requested } => {
                 return Ok(teams::suspension(view, team)?.is_some_and(|row| row.deletion == Some(*requested)));
             }
+            Work::Tokens { .. } => return Ok(true),
         };
         Ok(current.as_ref() == Some(self))
     }
@@ -196,8 +206,41 @@ impl fmt::Display for Work {
             Work::AddonRemoval { id, .. } => write!(f, "delete {id} with its data"),
             Work::PreviewExpiry { app, .. } => write!(f, "delete the expired preview `{app}` with its data"),
             Work::TeamDeletion { team, .. } => write!(f, "delete team `{team}` with its apps and their data"),
+            Work::Tokens { .. } => {
+                f.write_str("accept the tokens from before the recovery, including any that were revoked in the lost period")
+            }
         }
     }
+}
+
+/// The tokens that a recovery at this revision suspends, if the cluster requires any.
+pub(super) fn tokens(view: &dyn View, before: Revision) -> Result<Option<Work>, Fault> {
+    let is_due = system::gate(view)?.feature_level >= access::INVENTORY_FEATURE_LEVEL
+        && access::is_required(view)?
+        && !access::tokens(view, None, 1)?.items.is_empty();
+    Ok(is_due.then_some(Work::Tokens { before }))
+}
+
+/// The revision before which tokens are rejected, unless a user has accepted them.
+pub(super) fn tokens_paused_before(view: &dyn View) -> Result<Option<Revision>, Fault> {
+    Ok(match PAUSED.get(view, &TOKENS.to_owned())?.map(|row| row.work) {
+        Some(Work::Tokens { before }) => Some(before),
+        _ => None,
+    })
+}
+
+/// A user who cancels [`Work::Tokens`] revokes those tokens, so that a later recovery cannot offer them again.
+pub(crate) fn token_revocations(view: &dyn View) -> Result<Vec<Command>, Fault> {
+    let mut commands = Vec::new();
+    if let Some(before) = tokens_paused_before(view)? {
+        for token in every(|after| access::tokens(view, after, PAGE)) {
+            let (name, token) = token?;
+            if token.created < before {
+                commands.push(Command::Access(access::Command::RevokeToken { name }));
+            }
+        }
+    }
+    Ok(commands)
 }
 
 /// Whether the retirement or the reinstallation that a machine's state asks for is paused.

@@ -1,3 +1,4 @@
+use super::claims;
 use super::query::owner;
 use super::terms::{POLICY, Policy, SUSPENSIONS, Suspension, TERMS, Terms};
 use super::types::*;
@@ -110,6 +111,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 ..Owner::default()
             };
             put_owner(txn, ctx, object, &owner);
+            claims::record(txn, ctx, object, team)?;
         }
         Event::Shared { app, team, is_shared } => {
             let object = Object::new(Owned::App, &app.0);

@@ -5,10 +5,11 @@
 //! the role `team:NAME`; [`crate::access`] turns membership and ownership into permissions.
 //!
 //! Owns the tables `teams`, `teams created`, `team defaults`, `team terms`, `team policy`, `team suspensions`,
-//! `owners` and `owners changed`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
+//! `owners`, `owners changed` and `name claims`. Limits: [`TEAMS_MAX`], [`NAMES_MAX`],
 //! [`DOMAINS_MAX`].
 
 mod check;
+mod claims;
 mod command;
 mod event;
 mod inheritance;
@@ -20,6 +21,8 @@ mod terms;
 mod types;
 
 pub(crate) use check::check;
+pub use claims::claim;
+pub(crate) use claims::forget_claim;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;

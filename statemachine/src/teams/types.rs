@@ -1,3 +1,4 @@
+use super::claims::CLAIMS;
 use super::terms::{POLICY, SUSPENSIONS, TERMS};
 use crate::access::Kind;
 use crate::core::{Revision, Table, Tables};
@@ -181,4 +182,5 @@ pub(crate) const TABLES: Tables = &[
     &TERMS,
     &POLICY,
     &SUSPENSIONS,
+    &CLAIMS,
 ];

@@ -18,14 +18,23 @@ fn declared_app(name: Name, spec: apps::Spec) -> App {
     App { name: name.0, spec }
 }
 
+/// A published port that bypasses the sign-in rules of `spec`, and did not before.
+pub(crate) fn new_bypass(stored: &apps::Spec, spec: &apps::Spec) -> Option<u16> {
+    Spec::convert_from(spec.clone()).unconfirmed_bypass(&Spec::convert_from(stored.clone()), &[])
+}
+
 /// The warning for a command that makes an app public, or declares previews which inherit from production.
 pub(crate) fn warning(view: &dyn View, command: &Command) -> Result<Option<String>, Fault> {
     match command {
         Command::Apps(apps::Command::Set { name, spec, .. }) => {
-            if spec.auth.is_empty() && apps::get(view, name)?.is_some_and(|row| !row.spec.auth.is_empty()) {
+            let stored = apps::get(view, name)?.map(|row| row.spec);
+            if spec.auth.is_empty() && stored.as_ref().is_some_and(|it| !it.auth.is_empty()) {
                 return Ok(Some(format!(
                     "app `{name}` loses its sign-in rules, and becomes public"
                 )));
+            }
+            if let Some(port) = stored.and_then(|stored| new_bypass(&stored, spec)) {
+                return Ok(Some(Spec::bypass_warning(&name.0, port)));
             }
             preview_warning(view, name, spec)
         }

@@ -96,6 +96,14 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         file.get("detect").cloned().unwrap_or(true.into()),
     );
     let merged: Spec = yaml::read(&Value::Object(fields))?;
+    if !confirms_ports(&file)
+        && let Some(port) = merged.unconfirmed_bypass(&Spec::convert_from(stored.clone()), &[])
+    {
+        return Err(format!(
+            "the app publishes port {port}, which sign-in does not protect; set `ports: []` to close the port, or set both \
+             `auth` and `ports` to keep it open to everyone"
+        ));
+    }
     let mut merged: apps::Spec = merged
         .try_convert()
         .map_err(|invalid: Invalid| invalid.to_string())?;
@@ -147,6 +155,31 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
         fields.into(),
         overridden.into_iter().map(warn).chain(kept_auth).collect(),
     )
+}
+
+/// Only a file that has the sign-in rules can choose ports that bypass them.
+fn confirms_ports(file: &Fields) -> bool {
+    file.contains_key("auth") && file.contains_key("ports")
+}
+
+/// Refuses a `merged` Compose service with a port that newly bypasses sign-in. If the file has the rules itself, its ports are
+/// those that it asks for in `x-onward.ports`.
+pub(crate) fn check_generated_ports(
+    stored: &apps::Spec,
+    file: &Fields,
+    merged: &Value,
+) -> Result<(), String> {
+    let Ok(merged) = yaml::read::<Spec>(merged) else {
+        // Reading the manifest reports this.
+        return Ok(());
+    };
+    match merged.unconfirmed_bypass(&Spec::convert_from(stored.clone()), &[]) {
+        Some(port) if !confirms_ports(file) => Err(format!(
+            "port {port} would bypass the service's sign-in rules; put the rules into `x-onward.auth`, and set \
+             `x-onward.ports` to the ports that stay open to everyone, or to `[]`"
+        )),
+        _ => Ok(()),
+    }
 }
 
 /// One line for each field that differs.
@@ -446,6 +479,23 @@ mod tests {
 
         let (merged, warnings) = merge_generated(&protected, &Fields::new());
         assert_eq!(merged["auth"]["/"]["mode"], "hard");
+
+        // A Compose file that does not know the rules cannot choose to bypass them.
+        for (file, is_accepted) in [
+            (serde_json::json!({"ports": [{"listen": 2222}]}), false),
+            (
+                serde_json::json!({"ports": [{"listen": 2222}], "auth": {"/": {"mode": "hard"}}}),
+                true,
+            ),
+        ] {
+            let file = file.as_object().unwrap();
+            let (mut merged, _) = merge_generated(&protected, file);
+            merged["image"] = "nginx".into();
+            assert_eq!(
+                check_generated_ports(&protected, file, &merged).is_ok(),
+                is_accepted
+            );
+        }
         assert!(warnings.concat().contains("keeps its sign-in rules"));
     }
 

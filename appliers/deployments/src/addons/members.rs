@@ -7,11 +7,11 @@ use super::provision::failed_deploy;
 use super::service::new_service;
 use super::variables::Credentials;
 use onward_statemachine::deployments::addons::replication::{self, Group, MEMBERS};
-use onward_statemachine::deployments::addons::{Configuration, Service, State};
+use onward_statemachine::deployments::addons::{self, Configuration, Service, State};
 use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
 use onward_statemachine::deployments::{agents, instances, nodes};
-use onward_statemachine::{Command, Fault, NodeId, Revision, View};
+use onward_statemachine::{Command, Fault, NodeId, Revision, View, access};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -119,6 +119,14 @@ impl Operation<'_> {
         })
     }
 
+    /// The members' own password is fixed when their group forms. If a theft has exposed it, a rotation forms a new group.
+    fn replaces_password_of(&self, group: &Group) -> bool {
+        self.pass.read(|view| {
+            let is_exposed = access::last_key_renewal(view)?.is_some_and(|it| it.revision > group.formed);
+            Ok(is_exposed && addons::rotation(view, &self.task.id)?.requested.is_some())
+        })
+    }
+
     pub(super) async fn dissolve(&self, service: &Service) -> Result<Option<Vec<Command>>, String> {
         let started = Instant::now();
         while let Some(group) = self.group() {
@@ -126,7 +134,7 @@ impl Operation<'_> {
             let close_chain = DirectoryCommand::CloseChain.on(&service.app);
             if self.pass.read(|view| replication::is_superseded(view, &group)) {
                 return Ok(Some(vec![dissolve]));
-            } else if wants_group(&self.configuration) {
+            } else if wants_group(&self.configuration) && !self.replaces_password_of(&group) {
                 break;
             } else if group.is_in_sync(&service.app) || group.is_orphaned() {
                 if !group.is_in_sync(&service.app) {

@@ -282,6 +282,10 @@ impl Link for ReplicaLink {
         })
     }
 
+    fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {
+        Box::pin(self.read_confirmed(move |view| onward_statemachine::teams::claim(view, &app)))
+    }
+
     fn data_records(
         &self,
         apps: Option<Vec<Name>>,

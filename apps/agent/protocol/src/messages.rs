@@ -140,6 +140,8 @@ pub enum Request {
     TaskFiles(Name),
     /// Carries the counters of the agent's drains, and returns the `Targets`. From feature level 12 on.
     LogDrains(DrainCounts),
+    /// From feature level 13 on.
+    NameClaim(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

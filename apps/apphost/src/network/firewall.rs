@@ -3,18 +3,18 @@
 //! A connection's conntrack mark is the user ID of the team that opened it. The kernel knows a listener's user only when the
 //! listener responds, so such a connection is refused by dropping that response, and resetting the client's next attempt.
 
+use super::datagrams::Listener;
+use super::nft::{Table, elements};
 use ipnet::Ipv4Net;
 use serde_json::Value;
-use sha2::{Digest, Sha256};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{Ipv4Addr, SocketAddrV4};
-use std::os::unix::ffi::OsStrExt;
+use std::net::{IpAddr, Ipv4Addr, SocketAddrV4};
 use std::path::Path;
-use std::process::Stdio;
-use tokio::io::AsyncWriteExt;
 
 /// The mark of a connection whose response was dropped. No user has this ID.
 const REFUSED: u32 = u32::MAX;
+/// The mark of the connections of image builds, which belong to no team.
+const BUILDS: u32 = u32::MAX - 1;
 const ESTABLISHED: &str = "tcp flags & syn == 0";
 const REQUESTS: [&str; 2] = [
     "tcp flags & (syn | ack) == syn",
@@ -51,6 +51,10 @@ pub(super) struct Rules {
     /// The ports of local replicas that only these users may connect to.
     pub(super) replica_ports: BTreeMap<u16, BTreeSet<u32>>,
     pub(super) networks: BTreeMap<Ipv4Net, Network>,
+    /// The network on which the container runtime builds the images of all teams.
+    pub(super) build_network: Option<Ipv4Net>,
+    /// The UDP sockets of `owners`, whose first datagrams would otherwise arrive.
+    pub(super) udp_listeners: BTreeSet<Listener>,
 }
 
 /// A connection between teams that the table has let through.
@@ -59,13 +63,6 @@ pub(super) struct Crossing {
     pub(super) caller: u32,
     pub(super) owner: u32,
     pub(super) port: u16,
-}
-
-fn elements(all: impl IntoIterator<Item = impl ToString>) -> String {
-    match Vec::from_iter(all.into_iter().map(|it| it.to_string())).join(", ") {
-        list if list.is_empty() => list,
-        list => format!("elements = {{ {list} }};"),
-    }
 }
 
 /// The sets `NAME_ports` and `NAME_callers`, and the rule that uses them.
@@ -90,8 +87,38 @@ fn for_each(packets: [&str; 2], rule: &str) -> String {
 }
 
 impl Rules {
+    fn datagram_rule(&self, &Listener { user, port, address }: &Listener) -> String {
+        let has_ipv4_twin = |it: &Listener| it.port == port && it.address.is_ipv4();
+        let destination = match address {
+            IpAddr::V4(address) if address.is_unspecified() => "meta nfproto ipv4".to_owned(),
+            IpAddr::V4(address) => format!("ip daddr {address}"),
+            IpAddr::V6(address) if !address.is_unspecified() => format!("ip6 daddr {address}"),
+            IpAddr::V6(_) if self.udp_listeners.iter().any(has_ipv4_twin) => "meta nfproto ipv6".to_owned(),
+            IpAddr::V6(_) => String::new(),
+        };
+        let chain = if self.hidden.contains(&user) {
+            "hidden_port"
+        } else {
+            "team_port"
+        };
+        format!("{destination} udp dport {port} ct mark != {user} goto {chain}\n")
+    }
+
+    /// Builds that run at the same time share a bridge, whose frames the other table does not see.
+    fn bridge_text(&self) -> Option<String> {
+        let network = self.build_network.filter(|_| self.is_enforced)?;
+        Some(format!(
+            "chain forward {{
+                type filter hook forward priority filter
+                ip saddr {network} ip daddr {network} drop
+            }}"
+        ))
+    }
+
     fn text(&self) -> String {
         let users = elements(&self.users);
+        let user_marks = elements(self.users.iter().chain([&BUILDS]));
+        let datagram_rules = String::from_iter(self.udp_listeners.iter().map(|it| self.datagram_rule(it)));
         let marks = elements(self.users.iter().map(|user| format!("{user} : {user}")));
         let owners = elements(&self.owners);
         let same = elements(self.owners.iter().map(|user| format!("{user} . {user}")));
@@ -114,7 +141,8 @@ impl Rules {
         let network_marks = elements(
             self.networks
                 .iter()
-                .map(|(network, it)| format!("{network} : {}", it.owner)),
+                .map(|(network, it)| format!("{network} : {}", it.owner))
+                .chain(self.build_network.map(|network| format!("{network} : {BUILDS}"))),
         );
         let container_rules = String::from_iter(self.networks.iter().map(|(network, it)| {
             let verdict = if it.is_enforced {
@@ -131,7 +159,7 @@ impl Rules {
         };
         format!(
             "set users {{ type uid; {users} }}
-            set user_marks {{ type mark; {users} }}
+            set user_marks {{ type mark; {user_marks} }}
             map mark_of_user {{ type uid : mark; {marks} }}
             set owners {{ type uid; {owners} }}
             set same_team {{ type mark . uid; {same} }}
@@ -168,9 +196,20 @@ impl Rules {
                 meta skuid @owners ct mark @user_marks ct mark . meta skuid != @same_team {response_verdict}
                 meta skuid @hidden oif != lo ct mark != @user_marks {response_verdict}
             }}
+            chain team_port {{
+                ct mark @user_marks goto refuse
+            }}
+            chain hidden_port {{
+                iif != lo goto refuse
+                goto team_port
+            }}
+            chain datagram {{
+                {datagram_rules}
+            }}
             chain incoming {{
                 ct mark {REFUSED} goto refuse
                 iif != lo ct mark set ip saddr map @mark_of_network
+                meta l4proto udp goto datagram
             }}
             chain forwarded {{
                 ip daddr @networks ct mark set ip saddr map @mark_of_network goto container
@@ -197,45 +236,42 @@ impl Rules {
 }
 
 pub(crate) struct Firewall {
-    table: String,
+    table: Table,
+    bridge: Table,
 }
 
 impl Firewall {
-    /// The table is named after the node's directory, because a machine may have several nodes.
     pub(crate) fn of_node(directory: &Path) -> Self {
-        let digest = Sha256::digest(directory.as_os_str().as_bytes());
-        let suffix = String::from_iter(digest[..4].iter().map(|byte| format!("{byte:02x}")));
         Firewall {
-            table: format!("inet onward_{suffix}"),
+            table: Table::of_node("inet", directory),
+            bridge: Table::of_node("bridge", directory),
         }
     }
 
-    /// Replaces the table in one transaction.
     pub(super) async fn apply(&self, rules: &Rules) -> Result<(), String> {
-        let script = format!(
-            "{}table {} {{\n{}\n}}\n",
-            self.removal(),
-            self.table,
-            rules.text()
-        );
-        nft(&["--file", "-"], &script).await?;
+        self.table.replace(&rules.text()).await?;
+        match rules.bridge_text() {
+            Some(text) => self.bridge.replace(&text).await?,
+            None => self.remove_bridge_table().await,
+        }
         self.crossings(rules).await.map(drop)
     }
 
-    pub(crate) async fn remove(&self) -> Result<(), String> {
-        nft(&["--file", "-"], &self.removal()).await.map(drop)
+    pub(super) async fn remove(&self) -> Result<(), String> {
+        self.remove_bridge_table().await;
+        self.table.remove().await
     }
 
-    /// Deleting a table that does not exist would fail.
-    fn removal(&self) -> String {
-        format!("add table {0}\ndelete table {0}\n", self.table)
+    /// A kernel without that family has no such table.
+    async fn remove_bridge_table(&self) {
+        let _ = self.bridge.remove().await;
     }
 
     /// What the table has recorded since it was applied. Fails if it is gone, as after `nft flush ruleset`.
     pub(super) async fn crossings(&self, rules: &Rules) -> Result<Vec<Crossing>, String> {
         let mut crossings = Vec::new();
         for set in ["to_processes", "to_containers"] {
-            let listed = nft(&["--json", &format!("list set {} {set}", self.table)], "").await?;
+            let listed = self.table.list_set(set).await?;
             let listed: Value = serde_json::from_str(&listed).map_err(|error| error.to_string())?;
             let elements = listed["nftables"][1]["set"]["elem"]
                 .as_array()
@@ -268,41 +304,6 @@ fn crossing(parts: &Value, rules: &Rules) -> Option<Crossing> {
     })
 }
 
-async fn nft(arguments: &[&str], script: &str) -> Result<String, String> {
-    let path = std::env::var("PATH").unwrap_or_default();
-    let run = async {
-        let mut child = tokio::process::Command::new("nft")
-            .env("PATH", format!("{path}:/usr/sbin:/sbin"))
-            .args(arguments)
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        if let Some(mut input) = child.stdin.take() {
-            // If `nft` has exited, its own message is the better one.
-            let _ = input.write_all(script.as_bytes()).await;
-        }
-        child.wait_with_output().await
-    };
-    let output = run
-        .await
-        .map_err(|error| format!("cannot run `nft` ({error}); install the package nftables"))?;
-    if output.status.success() {
-        return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
-    }
-    let errors = String::from_utf8_lossy(&output.stderr);
-    let advice = if errors.contains("not permitted") {
-        "; the service needs CAP_NET_ADMIN"
-    } else {
-        ""
-    };
-    Err(format!(
-        "`nft` failed: {}{advice}",
-        errors.lines().next().unwrap_or_default()
-    ))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -319,7 +320,11 @@ mod tests {
                 "-c",
                 include_str!("attempts.sh"),
             ])
-            .arg(format!("table inet test {{\n{}\n}}", rules.text()))
+            .arg(format!(
+                "table inet test {{\n{}\n}}\ntable bridge test {{\n{}\n}}",
+                rules.text(),
+                rules.bridge_text().unwrap_or_default()
+            ))
             .output()
             .unwrap();
         assert!(
@@ -340,16 +345,23 @@ mod tests {
             users: teams.clone(),
             owners: teams.clone(),
             hidden: teams,
+            build_network: "10.98.0.0/24".parse().ok(),
             ..Rules::default()
         };
         assert_eq!(
             answered(&rules),
-            "own-tcp other-tcp remote-tcp own-udp other-udp remote-udp own-replica other-replica "
+            "own-tcp other-tcp remote-tcp build-tcp own-udp other-udp remote-udp build-udp own-replica other-replica \
+             build-neighbor arrived: own other remote build "
         );
         rules.is_enforced = true;
         rules
             .exposed
             .insert("10.99.0.2:9000".parse().unwrap(), [70_001].into());
-        assert_eq!(answered(&rules), "own-tcp own-udp own-replica ");
+        rules.udp_listeners.insert(Listener {
+            user: 70_001,
+            port: 9000,
+            address: Ipv4Addr::UNSPECIFIED.into(),
+        });
+        assert_eq!(answered(&rules), "own-tcp own-udp own-replica arrived: own ");
     }
 }

@@ -3,9 +3,13 @@
 //! The listeners of private ports check each caller, which requires no privileges. The [`Firewall`] applies the same rule to those
 //! ports, and to all ports that apps listen on themselves. A site that only reports connections still protects apps with a sign-in.
 
+mod datagrams;
 mod firewall;
+mod names;
+mod nft;
 
 pub(crate) use firewall::Firewall;
+pub(crate) use names::NameRedirection;
 
 use firewall::{Network, Rules};
 use ipnet::Ipv4Net;
@@ -14,13 +18,14 @@ use onward_node::{Live, Task};
 use onward_runner::{Assignment, CatalogEntry, Link, TeamPolicy};
 use onward_runner_host::socket_owner::socket_owner;
 use onward_runner_host::user::{User, Users};
-use onward_servers_ingress::published::Callers;
+use onward_servers_ingress::published::{Callers, name_addresses_of};
 use onward_servers_ingress::routes::{Routes, Routing};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::teams::DEFAULT;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, SocketAddrV4};
 use std::ops::RangeInclusive;
+use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -44,6 +49,7 @@ pub(crate) struct TeamNetwork {
     pub(crate) private: Ipv4Addr,
     /// The network of each app's containers, with the address of its gateway.
     pub(crate) networks: Live<BTreeMap<Name, Ipv4Net>>,
+    pub(crate) build_network: Live<Option<Ipv4Net>>,
     /// Whether the operator wants other machines to reach replicas directly.
     pub(crate) exposes_instances: bool,
     pub(crate) firewall: Firewall,
@@ -71,6 +77,12 @@ enum Connection {
         owner: String,
         port: u16,
     },
+}
+
+/// Removes the tables of a node that has stopped. A node that cannot run `nft` has none.
+pub(crate) async fn remove_tables(directory: &Path) {
+    let _ = Firewall::of_node(directory).remove().await;
+    let _ = names::table(directory).remove().await;
 }
 
 /// The app of a private port. The further ports of a database are named `APP:PURPOSE`.
@@ -128,16 +140,26 @@ impl TeamNetwork {
     pub(crate) async fn run(&self, task: Task) {
         let (mut applied, mut error): (Option<Rules>, _) = (None, None);
         let (mut default_user, mut checked_at) = (None, Instant::now());
+        let mut udp = datagrams::Watcher::default();
         loop {
             let (assignment, policy, networks) =
                 (self.link.assignment(), self.policy.get(), self.networks.get());
+            let build_network = *self.build_network.get();
             let has_teams = assignment.catalog.values().any(|entry| entry.isolation.is_some());
             if has_teams && default_user.is_none() {
                 default_user = self.users.ready().await.ok();
                 self.state().default_uid = default_user.as_ref().filter(|it| !it.is_own()).map(User::uid);
             }
             let wanted = default_user.as_ref().filter(|user| has_teams && !user.is_own());
-            let wanted = wanted.map(|user| self.rules(&assignment, &networks, user, policy.isolates_network));
+            let mut wanted = wanted.map(|user| Rules {
+                build_network,
+                ..self.rules(&assignment, &networks, user, policy.isolates_network)
+            });
+            let mut udp_users = BTreeSet::new();
+            if let Some(rules) = wanted.as_mut().filter(|it| it.is_enforced) {
+                rules.udp_listeners.clone_from(&udp.lasting);
+                udp_users.clone_from(&rules.owners);
+            }
             if let Some(rules) = applied
                 .as_ref()
                 .filter(|_| applied != wanted || checked_at.elapsed() >= CHECK_INTERVAL)
@@ -171,6 +193,9 @@ impl TeamNetwork {
             task.set_alarms(self.alarms(&assignment, &policy).into_iter().chain(failure));
             sleep(INTERVAL).await;
             tokio::select! {
+                biased;
+                () = udp.changed(&udp_users), if !udp_users.is_empty() => {}
+                () = self.build_network.until(|now| *now != build_network) => {}
                 () = self.link.changed(assignment.revision) => {}
                 () = self.policy.until(|now| *now != *policy) => {}
                 () = self.networks.until(|now| *now != *networks) => {}
@@ -265,6 +290,9 @@ impl TeamNetwork {
             }
             if let Some(ports) = routes.exposure.private {
                 let all = ports.own.into_iter().chain([ports.port]);
+                rules
+                    .listeners
+                    .extend(name_addresses_of(self.private, name, ports.port));
                 let unpublished = all.filter(|port| !routes.exposure.published.contains_key(port));
                 rules
                     .private_ports

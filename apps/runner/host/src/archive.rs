@@ -73,7 +73,8 @@ pub async fn unpack(archive: &Path, folder: &Path, limits: Limits) -> Result<(),
     unpacked.expect("unpacking does not panic")
 }
 
-fn unpack_now(archive: &Path, folder: &Path, limits: Limits) -> Result<(), ArchiveError> {
+/// As [`unpack`], but blocks.
+pub fn unpack_now(archive: &Path, folder: &Path, limits: Limits) -> Result<(), ArchiveError> {
     let reading = || ArchiveError::io("cannot read the archive");
     let mut file = File::open(archive).map_err(reading())?;
     let mut start = Vec::new();

@@ -22,7 +22,7 @@ use onward_statemachine::mutant::{self, Mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
-use sync::{LastSeen, Synced, is_superseded};
+use sync::{LastSeen, Synced, explain_withheld, is_superseded};
 use uuid::Uuid;
 
 pub struct AppData {
@@ -183,18 +183,25 @@ impl AppData {
             return Ok(());
         }
         let unchecked = |error| format!("cannot check the app's data directory: {error}");
-        let Synced { record, directories } = match Box::pin(self.sync(app)).await {
+        let Synced {
+            record,
+            directories,
+            withheld,
+        } = match Box::pin(self.sync(app)).await {
             Ok(synced) => synced,
             // A directory that this node cannot mark, for example on a full disk, has no identity to check.
             Err(error) => {
                 let record = self.record(app).await.map_err(unchecked)?;
                 let has_orders = record.copies.iter().any(|(_, order)| order.is_some());
-                if record.current.is_some() || has_orders || is_empty() {
+                if record.current.is_some() || has_orders || is_empty() || !is_unmarked() {
                     return Err(unchecked(error));
                 }
                 return Ok(());
             }
         };
+        if let Some(directory) = in_place(&withheld) {
+            return Err(explain_withheld(app, directory));
+        }
         let directory = in_place(&directories);
         let problem = match record.current {
             Some(current) if directory.and_then(|it| it.identity()) != Some(current) => {

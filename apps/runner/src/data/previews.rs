@@ -1,4 +1,4 @@
-//! Deletes the directories of previews that were deleted below feature level 13, or whose directories have no identities.
+//! Deletes the directories of deleted previews below feature level 13.
 
 use super::AppData;
 use super::disk::blocking;
@@ -63,15 +63,12 @@ impl AppData {
         if !self.has_identities(&self.link.assignment()) {
             return Ok(true);
         }
-        let (record, name) = (self.record(app).await?, app.clone());
-        let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
-        // The state orders what becomes of the directories of a preview that it has given up, and the trash may keep any copy.
-        let has_copies = directories.len() > usize::from(in_place(&directories).is_some());
-        if (record.current.is_none() || has_copies)
-            && self.link.assignment().feature_level >= trash::FEATURE_LEVEL
-        {
+        // From this level on, the state orders every deletion. The note may predate the preview's return from the trash.
+        if self.link.assignment().feature_level >= trash::FEATURE_LEVEL {
             return Ok(false);
         }
+        let (record, name) = (self.record(app).await?, app.clone());
+        let directories = blocking(&self.disk, move |disk| disk.directories(&name)).await?;
         let is_known = |it: &LocalDirectory| {
             it.is_empty
                 || is_superseded(&record, it)

@@ -7,14 +7,14 @@ use super::disk::{Disk, blocking};
 use crate::failure::show_error;
 use crate::{Assignment, DataLocation, Receipt, Report};
 use onward_node::{CallError, Tasks};
-use onward_statemachine::mutant::{self, Mutant};
-
 use onward_runner_host::data::{Content, DataReport, LocalDirectory, Marker};
-
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
     DIRECTORIES_FEATURE_LEVEL, Identity, Kind, NodeRecord, Observation, Order, REPORTED_MAX,
+    SAFEGUARDS_FEATURE_LEVEL,
 };
+use onward_statemachine::mutant::{self, Mutant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, MutexGuard, PoisonError};
@@ -45,6 +45,8 @@ struct LocalView {
 pub(super) struct Synced {
     pub(super) record: NodeRecord,
     pub(super) directories: Vec<LocalDirectory>,
+    /// The directories of the name's earlier owners, which are not reported.
+    pub(super) withheld: Vec<LocalDirectory>,
 }
 
 impl AppData {
@@ -138,7 +140,14 @@ impl AppData {
                 continue;
             }
             match self.sync(&app).await {
-                Ok(Synced { record, directories }) => {
+                // It stays unsettled, so that the directory is reported once an operator has reassigned the name.
+                Ok(Synced { withheld, .. }) if !withheld.is_empty() => {
+                    known.remove(&app);
+                    result = Err(CallError::Transient(explain_withheld(&app, &withheld[0])));
+                }
+                Ok(Synced {
+                    record, directories, ..
+                }) => {
                     if record.copies.is_empty() && !record.is_home && !directories.iter().any(is_used) {
                         known.remove(&app);
                     } else {
@@ -165,10 +174,16 @@ impl AppData {
         self.kill_if_swapped(app, last_seen.as_ref()).await?;
         let mut reported: Option<Vec<Observation>> = None;
         for _ in 0..ROUNDS_MAX {
+            let claim = if self.link.assignment().feature_level >= SAFEGUARDS_FEATURE_LEVEL {
+                Some(self.link.name_claim(app.clone()).await?.unwrap_or_default())
+            } else {
+                None
+            };
             let record = self.record(app).await?;
             let assignment = self.link.assignment();
             let work = Work {
                 app: app.clone(),
+                claim,
                 record: record.clone(),
                 is_running: assignment
                     .users_of(app)
@@ -180,6 +195,9 @@ impl AppData {
             });
             let ((store, directories), returned) = worked.await?;
             last_seen = returned;
+            let (withheld, directories): (Vec<_>, Vec<_>) = directories
+                .into_iter()
+                .partition(|it| is_of_earlier_owner(&record, claim, store, it));
 
             let is_claimed = self.claims(&assignment, app, store, &record, &directories);
             if is_claimed {
@@ -198,7 +216,11 @@ impl AppData {
                     .all(|(it, (copy, _))| it.matches(copy));
             let is_awaited = record.is_installing || (record.is_home && record.current.is_none());
             if !is_claimed && ((is_recorded && !is_awaited) || reported.as_ref() == Some(&observed)) {
-                return Ok(Synced { record, directories });
+                return Ok(Synced {
+                    record,
+                    directories,
+                    withheld,
+                });
             }
             reported = Some(observed.clone());
             let measured = blocking(&self.disk, move |disk| {
@@ -286,6 +308,33 @@ pub(super) fn is_superseded(record: &NodeRecord, directory: &LocalDirectory) -> 
     order(record, directory).is_some() || directory.marker.is_some_and(|marker| marker.is_superseded)
 }
 
+/// Whether a directory that the state does not know was written before a team claimed the app's name, or under another claim.
+fn is_of_earlier_owner(
+    record: &NodeRecord,
+    claim: Option<Revision>,
+    store: Uuid,
+    directory: &LocalDirectory,
+) -> bool {
+    // A directory from another store was copied here on purpose.
+    let Some(marker) = directory.marker.filter(|it| it.store == store) else {
+        return false;
+    };
+    let recorded = record.copies.iter().map(|(copy, _)| copy.identity);
+    let is_recorded = recorded
+        .chain(record.current)
+        .any(|it| it.id == marker.identity.id);
+    let is_claimed = claim.is_some_and(|claim| claim != Revision(0));
+    is_claimed && marker.claim.is_some() && marker.claim != claim && !is_recorded
+}
+
+pub(super) fn explain_withheld(app: &Name, directory: &LocalDirectory) -> String {
+    format!(
+        "{} has the data of an earlier owner of the name `{app}`, so the app's team does not get it; an operator can delete \
+         it, or release it with `onward team assign default app/{app}`",
+        directory.path.display()
+    )
+}
+
 fn has_orders(record: &NodeRecord) -> bool {
     record.copies.iter().any(|(copy, order)| match order {
         Some(Order::Delete) => true,
@@ -298,6 +347,8 @@ fn has_orders(record: &NodeRecord) -> bool {
 struct Work {
     app: Name,
     record: NodeRecord,
+    /// As in a [`Marker`].
+    claim: Option<Revision>,
     /// Whether a replica may be using the directory in place.
     is_running: bool,
 }
@@ -322,6 +373,13 @@ impl Work {
             }
         }
         directories = disk.directories(&self.app)?;
+        if let Some(directory) = directories.first_mut().filter(|it| it.kind == Kind::InPlace)
+            && is_of_earlier_owner(&self.record, self.claim, store, directory)
+            && !self.is_running
+        {
+            disk.set_aside(&self.app, directory)?;
+            directories = disk.directories(&self.app)?;
+        }
         self.identify(disk, store, &mut directories, last_seen.as_ref())?;
         let wanted = self.record.current.filter(|_| self.record.is_installing);
         let mut installed = directories.iter_mut();
@@ -360,9 +418,13 @@ impl Work {
             store,
             content,
             is_superseded: false,
+            claim: self.claim,
         };
         let mut ids = BTreeSet::new();
         for directory in directories {
+            if is_of_earlier_owner(&self.record, self.claim, store, directory) {
+                continue;
+            }
             // The app has deleted the marker, for example with `rsync --delete`.
             let lost = last_seen
                 .filter(|it| it.inode == directory.inode)
@@ -378,6 +440,9 @@ impl Work {
                 None => new_marker(0, Content::Data),
             };
             disk.mark(directory, marker)?;
+            // A full disk must not keep an app from starting on a directory that has its identity.
+            let claim = self.claim.or(marker.claim);
+            let _ = disk.mark(directory, Marker { claim, ..marker });
         }
         Ok(())
     }

@@ -145,13 +145,7 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         .with_consistency(Consistency::AtLeast(addon.revision));
     let current = client.app_get(app).await?.value;
     if deploys && let Some(rollout) = rollout_after(&client, app, requested.revision).await? {
-        session.output.message(&ready);
-        let queued = Stamped {
-            value: Queued { rollout },
-            revision: addon.revision,
-            age_ms: None,
-        };
-        return follow(session, app, queued, &Wait::up_to(waiting.wait)).await;
+        return follow_rollout(session, (app, rollout), addon.revision, &ready, &waiting).await;
     }
     let next_step = if current.serving.release.is_none() {
         first_deploy_hint(app, &current.spec)
@@ -159,6 +153,23 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         format!("run `onward deploy {app}` to roll out these variables")
     };
     session.output.done(&addon, |_| format!("{ready}\n{next_step}"))
+}
+
+/// Shows `message`, and follows the rollout that gives an app the variables of its add-on.
+pub(super) async fn follow_rollout(
+    session: &mut Session<'_>,
+    (app, rollout): (&str, u64),
+    revision: u64,
+    message: &str,
+    waiting: &Waiting,
+) -> Result {
+    session.output.message(message);
+    let queued = Stamped {
+        value: Queued { rollout },
+        revision,
+        age_ms: None,
+    };
+    follow(session, app, queued, &Wait::up_to(waiting.wait)).await
 }
 
 pub(super) async fn set(

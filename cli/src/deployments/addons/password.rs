@@ -1,14 +1,11 @@
 //! `onward addon rotate-password`.
 
 use super::Target;
-use super::lifecycle::{Waiting, rollout_after, settle};
-use crate::deployments::follow::{Wait, follow};
+use super::lifecycle::{Waiting, follow_rollout, rollout_after, settle};
 use crate::deployments::reason::with_quoted;
 use crate::shell::{Failure, Result, Session};
 use clap::Args;
 use onward_api_client::client::Consistency;
-use onward_api_client::wire::Stamped;
-use onward_api_client::wire::rollouts::Queued;
 
 /// Arguments of `addon rotate-password`.
 #[derive(Debug, Args)]
@@ -63,11 +60,5 @@ pub(super) async fn rotate(session: &mut Session<'_>, Rotate { target, yes, wait
     let Some(rollout) = rollout_after(&client, app, requested.revision).await? else {
         return session.output.done(&addon, |_| changed);
     };
-    session.output.message(&changed);
-    let queued = Stamped {
-        value: Queued { rollout },
-        revision: addon.revision,
-        age_ms: None,
-    };
-    follow(session, app, queued, &Wait::up_to(waiting.wait)).await
+    follow_rollout(session, (app, rollout), addon.revision, &changed, &waiting).await
 }

@@ -34,7 +34,7 @@ pub(in crate::deployments) async fn create(session: &mut Session<'_>, arguments:
     let imported = env_files::read(session.output, &arguments)?;
     let is_elsewhere = |repository: &String| *repository != format!("onward:{app}");
     let base = if let Some(file) = &arguments.file {
-        fields(&read(session, file)?)
+        fields(&read(session, file)?.spec)
     } else if arguments.image.is_some() {
         json!({})
     } else if arguments.archive.is_some() || arguments.repository.as_ref().is_some_and(is_elsewhere) {

@@ -66,6 +66,14 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
         Err(error) if has_code(&error, &["not_found"]) => None,
         found => Some(found?.value),
     };
+    // A file that has the sign-in rules also confirms its ports.
+    let confirms_ports = whole.as_ref().is_some_and(|it| it.has_auth);
+    let whole = whole.map(|Whole { mut spec, has_auth }| {
+        if let Some(present) = present.as_ref().filter(|_| !has_auth) {
+            spec.auth.clone_from(&present.spec.auth);
+        }
+        spec
+    });
     let before = present.as_ref().map(|present| fields(&present.spec));
     let is_sourced = arguments
         .repository
@@ -92,6 +100,25 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     let mut named = named_fields(&arguments);
     let named_ports = Vec::from_iter(arguments.publish.iter().map(|(port, _)| port.listen));
     let mut spec = changed(base, *arguments)?;
+    if let Some(present) = present.as_ref().filter(|_| !confirms_ports)
+        && let Some(port) = spec.unconfirmed_bypass(&present.spec, &named_ports)
+    {
+        let target = spec
+            .ports
+            .iter()
+            .find(|it| it.listen == port)
+            .and_then(|it| it.port);
+        let target = target.map(|it| format!(":{it}")).unwrap_or_default();
+        return Err(Failure::Refused(format!(
+            "app `{app}` publishes port {port}, which sign-in does not protect; add `--publish {port}-` to close the port, \
+             or `--publish {port}{target}` to keep it open to everyone"
+        )));
+    }
+    let earlier = present.as_ref().map(|it| it.spec.clone()).unwrap_or_default();
+    if let Some(port) = spec.unconfirmed_bypass(&earlier, &[]) {
+        let warning = Spec::bypass_warning(&app, port);
+        session.output.message(&format!("warning: {warning}"));
+    }
     env_files::apply(session, &app, &mut spec, imported).await;
     if let Some((named, before)) = named.as_mut().zip(before.as_ref()) {
         named.extend(differing_fields(before, &fields(&spec)));
@@ -118,11 +145,10 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if spec.previews.is_some() && (present.is_none() || changes.iter().any(concerns_previews)) {
         warn_of_inheritance(session, &app).await;
     }
-    let earlier_ports = present.as_ref().map_or(&[][..], |present| &present.spec.ports);
     let requested_ports = spec
         .ports
         .iter()
-        .filter(|port| named_ports.contains(&port.listen) || !earlier_ports.contains(port));
+        .filter(|port| named_ports.contains(&port.listen) || !earlier.ports.contains(port));
     let published = check_ports(session, &app, requested_ports.map(|port| port.listen).collect()).await;
     let notes = present.as_ref().map_or(&[][..], |present| &present.notes);
     warn_of_consequences(session, &app, &spec, &changes, notes).await;
@@ -300,8 +326,14 @@ fn is_inheritance_warning(note: &str, app: &str) -> bool {
     note.starts_with(&format!("warning: previews of `{app}` inherit "))
 }
 
-/// A whole declaration: by itself, in a manifest, or as `app get` prints it.
-fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
+/// The declaration of `--file`: by itself, in a manifest, or as `app get` prints it.
+struct Whole {
+    spec: Spec,
+    /// If not, the app keeps its sign-in rules.
+    has_auth: bool,
+}
+
+fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Whole> {
     let declaration = read_declaration(session, file);
     let name = file.file_name().unwrap_or_default().to_string_lossy();
     if declaration.is_err() && file.exists() && (name.starts_with(".env") || name.ends_with(".env")) {
@@ -314,12 +346,15 @@ fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
     declaration
 }
 
-fn read_declaration(session: &mut Session<'_>, file: &std::path::Path) -> Result<Spec> {
+fn read_declaration(session: &mut Session<'_>, file: &std::path::Path) -> Result<Whole> {
     let mut document = documents::only(session.output, file)?;
     if let Some(spec) = document.value.get_mut("spec") {
         document.value = without_repeated_source(spec.take());
     }
-    documents::read_as(&document)
+    Ok(Whole {
+        has_auth: !document.value["auth"].is_null(),
+        spec: documents::read_as(&document)?,
+    })
 }
 
 /// A declaration in which `source` does not repeat `image` or `archive`, so that a change of one of these counts.

@@ -15,6 +15,7 @@ use onward_statemachine::deployments::data::{
 };
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::operations::{self, Kind, Outcome, Subject, site};
+use onward_statemachine::recovery::Work;
 use onward_statemachine::{Command, Event, recovery, teams};
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -59,6 +60,13 @@ impl State {
                 Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
                 Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
                 Event::Operations(event) => self.follow_evacuation(event),
+                Event::Teams(teams::Event::Assigned { .. }) => {
+                    self.last_write_at
+                        .insert(self.cluster.log.revision, self.last_write);
+                }
+                Event::Recovery(recovery::Event::Resumed {
+                    work: Work::TeamDeletion { team, .. },
+                }) => self.condemn_team(team),
                 Event::Trash(event) => self.follow_trash(event),
                 // The lost part of the log may have restored or destroyed any entry.
                 Event::Recovery(recovery::Event::Began { .. }) => self.trashed.clear(),
@@ -122,6 +130,15 @@ impl State {
                 {
                     self.ledger(app).is_failing_over = true;
                     self.expect_restore(app);
+                }
+                // A member that moves leaves behind the WAL that it has not archived.
+                if let Operation::Switch {
+                    purpose: Purpose::Move,
+                    ..
+                } = **operation
+                    && let Some((_, group)) = self.read(|view| replication::group_of(view, app))
+                {
+                    self.excuse(group.service(), KnownFault::ArchiveGap);
                 }
             }
             data::Event::Directories {
@@ -264,7 +281,7 @@ impl State {
         directories.find(|it| it.marker.is_some_and(|marker| marker.identity.id == id))
     }
 
-    fn content_of(&self, id: uuid::Uuid) -> Writes {
+    pub(super) fn content_of(&self, id: uuid::Uuid) -> Writes {
         let content = |it: &Directory| match (&it.files.dump, it.marker.map(|marker| marker.content)) {
             (Some(dump), Some(Content::Dump)) => dump.writes().clone(),
             _ => it.files.content().clone(),
@@ -283,6 +300,13 @@ impl State {
         let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
         let backup = backups.restoring.as_ref().and_then(|it| backups.get(it.backup?));
         let unpacked = backup.and_then(|it| self.unpacked(it.digest, &TaskFiles::None).ok());
+        // So does the copy that a move has made in the meantime.
+        if unpacked
+            .as_ref()
+            .is_some_and(|files| files.upgrade.as_ref().is_some_and(|it| it.uses_old_data))
+        {
+            return self.expect_anything(app);
+        }
         let is_unreplayed = unpacked.as_ref().is_some_and(|files| files.recovery.is_some());
         // That WAL may replace everything in its base.
         let complete = unpacked.filter(|_| !is_unreplayed);
@@ -408,6 +432,11 @@ impl State {
                 if is_forced && matches!(restored.operation, Some(Operation::Revert { .. })) {
                     ledger.deleted_copies.extend(restored.current.map(|it| it.id));
                 }
+                let is_doomed = |it: &&data::Directory| is_forced && it.order == Some(data::Order::Delete);
+                let doomed = restored.copies.iter().filter(is_doomed);
+                ledger
+                    .deleted_copies
+                    .extend(doomed.map(|it| it.observed.identity.id));
                 // A deletion promises that the data stays on its node.
                 let knows_all = is_forced
                     || may_be_empty
@@ -420,15 +449,17 @@ impl State {
                 ledger.expendable = Writes::from_iter(0..u32::from(u16::MAX)).without(&unknown);
             }
             Command::Addons(command) => self.confirm_addon(command),
-            Command::Teams(teams::Command::Purge { name }) => {
-                for app in Vec::from_iter(self.ledgers.keys().cloned()) {
-                    if self.read(|view| teams::team_of(view, &app)) == *name {
-                        self.ledger(&app).is_condemned = true;
-                        self.trashed.retain(|_, (owner, _)| *owner != app);
-                    }
-                }
-            }
+            Command::Teams(teams::Command::Purge { name }) => self.condemn_team(name),
             _ => {}
+        }
+    }
+
+    fn condemn_team(&mut self, team: &str) {
+        for app in Vec::from_iter(self.ledgers.keys().cloned()) {
+            if self.read(|view| teams::team_of(view, &app)) == team {
+                self.ledger(&app).is_condemned = true;
+                self.trashed.retain(|_, (owner, _)| *owner != app);
+            }
         }
     }
 

@@ -81,6 +81,7 @@ impl State {
     /// A client has learned that a write succeeded, in data that has this content.
     pub fn acknowledge(&mut self, app: &Name, host: usize, write: u32, content: &Writes) {
         self.note(|| format!("`{app}` on host-{host} acknowledges write {write}"));
+        self.check_owner(app, content, "the data");
         let mut unmet = self.switch_ledger(app, host, content);
         let now = self.now();
         let row = self.read(|view| data::directories(view, app));
@@ -225,7 +226,8 @@ impl State {
             .values()
             .chain(self.trashed.values().map(|(_, ledger)| ledger))
             .any(|it| id.is_some_and(|id| it.deleted_copies.contains(&id)));
-        if !is_confirmed {
+        // An agent of an earlier release deletes the data of a preview although the trash lists it.
+        if !is_confirmed && !self.hosts[host].is_outdated {
             self.check_trash(&gone);
         }
         let lost = |(app, ledger): (&Name, &Ledger)| {

@@ -4,6 +4,7 @@ pub mod backups;
 mod events;
 pub mod known;
 pub mod ledger;
+mod owners;
 pub mod settled;
 mod trash;
 
@@ -26,6 +27,8 @@ pub enum Check {
     Progress,
     /// No process, directory or file is left that nothing accounts for.
     Orphans,
+    /// A team that claims a name gets no data of its earlier owners.
+    Owners,
     /// The rules between rows.
     Rows,
     Panic,

@@ -5,6 +5,7 @@ use crate::host::volume::app_of;
 use crate::site::State;
 use crate::workloads::{TEAM, Workload};
 use onward_node::alarms::{Alarm, AppAlarm};
+use onward_runner_host::data::Marker;
 use onward_statemachine::deployments::addons::{self, State as AddonState};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::{data, instances, jobs};
@@ -154,9 +155,13 @@ impl State {
                 .filter(|(_, it)| !it.files.is_empty())
             {
                 let row = self.read(|view| data::directories(view, &Name(app_of(name).to_owned())));
+                let claim = self.read(|view| teams::claim(view, &Name(app_of(name).to_owned())));
+                // The node names such a directory in the error of its task.
+                let is_withheld =
+                    |marker: Marker| claim.is_some() && marker.claim.is_some() && marker.claim != claim;
                 if directory
                     .marker
-                    .is_none_or(|marker| row.copy(marker.identity.id).is_none())
+                    .is_none_or(|marker| row.copy(marker.identity.id).is_none() && !is_withheld(marker))
                 {
                     orphans.push(format!(
                         "orphan: directory `{name}` on host-{index} is not listed"

@@ -252,6 +252,7 @@ impl Copier for SimulatedCopier {
                     store,
                     content,
                     is_superseded: false,
+                    claim: None,
                 });
             }
             Ok(path_of(&name))

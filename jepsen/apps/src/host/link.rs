@@ -194,6 +194,10 @@ impl Link for Connection {
         Box::pin(self.call(|link| link.task_files(app)))
     }
 
+    fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {
+        Box::pin(self.call(|link| link.name_claim(app)))
+    }
+
     fn secrets(&self, app: Name, names: Vec<String>, reader: String) -> Call<'_, BTreeMap<String, Unsealed>> {
         Box::pin(self.call(|link| link.secrets(app, names, reader)))
     }

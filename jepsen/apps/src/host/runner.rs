@@ -256,13 +256,15 @@ impl Runner {
                 return Err(overtaken());
             };
             self.work(10..=300).await?;
-            self.report(Report::BuildFinished {
+            let finished = Report::BuildFinished {
                 app: app(),
                 build,
                 attempt,
                 failure: None,
-            })
-            .await?;
+            };
+            if let Receipt::Refused(_) = self.link.report(finished).await? {
+                return Err(overtaken());
+            }
         }
         if spec.is_group() {
             self.data

@@ -32,6 +32,10 @@ pub async fn settle(operator: &Rc<Operator>) {
         state.note(|| "the faults stop".to_owned());
         state.hosts.iter_mut().for_each(|host| host.troubles.clear());
         state.ledgers.values_mut().for_each(|ledger| ledger.failures = 0);
+        state
+            .trashed
+            .values_mut()
+            .for_each(|(_, ledger)| ledger.failures = 0);
         state.reconnect();
     }
     await_failovers(&call).await;
@@ -138,7 +142,7 @@ async fn repair_site(call: &Call) -> Done {
         .site
         .read(|view| Ok(teams::suspension(view, TEAM)?.is_some() && !teams::is_deleting(view, TEAM)?))
     {
-        apps::resume_team(call).await;
+        super::teams::resume_team(call).await;
     }
     if call.choice > 20 && call.site.read(|view| teams::is_deleting(view, TEAM)) {
         abandon_copies(call).await;

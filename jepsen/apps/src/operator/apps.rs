@@ -1,11 +1,10 @@
-//! Deploys, stops and deletes apps and teams.
+//! Deploys, stops and deletes apps.
 
 use super::{Call, Done};
-use crate::workloads::{self, BRANCH, SERVICES, TEAM, Workload};
+use crate::workloads::{self, BRANCH, SERVICES, Workload};
 use onward_statemachine::Command;
 use onward_statemachine::deployments::apps::{self, Name, Spec};
 use onward_statemachine::deployments::{addons, instances, jobs, trash};
-use onward_statemachine::teams::{self, Object, Owned};
 
 async fn set(call: &Call, name: &Name, spec: Spec) -> Done {
     call.api
@@ -171,38 +170,4 @@ pub async fn restore_deleted(call: &Call) -> Done {
 pub async fn empty_trash(call: &Call) -> Done {
     let (id, _) = call.pick(call.site.read(trash::all))?;
     call.api.delete(&format!("trash/{id}")).await
-}
-
-pub async fn create_team(call: &Call) -> Done {
-    let create = teams::Command::Set {
-        name: TEAM.to_owned(),
-        quota: teams::Quota::default(),
-        expect: None,
-    };
-    call.api.propose(Command::Teams(create)).await?;
-    let objects = [Workload::Notes, Workload::Shop]
-        .map(|it| Object::new(Owned::App, it.name()))
-        .into();
-    call.api
-        .propose(Command::Teams(teams::Command::Assign {
-            team: TEAM.to_owned(),
-            objects,
-        }))
-        .await
-}
-
-pub async fn suspend_team(call: &Call) -> Done {
-    call.api
-        .propose(Command::Teams(teams::Command::Suspend {
-            name: TEAM.to_owned(),
-        }))
-        .await
-}
-
-pub async fn resume_team(call: &Call) -> Done {
-    call.api.delete(&format!("teams/{TEAM}/suspension")).await
-}
-
-pub async fn purge_team(call: &Call) -> Done {
-    call.api.post(&format!("teams/{TEAM}/purge")).await
 }

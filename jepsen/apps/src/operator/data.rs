@@ -10,7 +10,7 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, TaskFiles};
 use onward_statemachine::deployments::instances;
 use onward_statemachine::operations::{self, Fact, Id, Operation, Outcome};
-use onward_statemachine::{Command, NodeId};
+use onward_statemachine::{Command, NodeId, access};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -269,5 +269,18 @@ pub async fn upgrade(call: &Call) -> Done {
             image,
             upgrade,
         }))
+        .await
+}
+
+/// Every other rotation follows a theft, after which a replicated database forms a new group.
+pub async fn rotate_password(call: &Call) -> Done {
+    if call.pick([false, true])? {
+        call.api
+            .propose(Command::Access(access::Command::NoteKeyRenewal))
+            .await?;
+    }
+    let id = workloads::database();
+    call.api
+        .propose(Command::Addons(addons::Command::RotatePassword { id }))
         .await
 }

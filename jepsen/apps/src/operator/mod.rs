@@ -9,6 +9,7 @@ mod data;
 mod faults;
 mod nodes;
 pub mod sequence;
+mod teams;
 
 pub use advice::settle;
 
@@ -98,10 +99,11 @@ actions![
     apps::remove_database Database 1,
     apps::restore_deleted Site 5,
     apps::empty_trash Site 1,
-    apps::create_team Site 1,
-    apps::suspend_team Site 1,
-    apps::resume_team Site 2,
-    apps::purge_team Site 1,
+    teams::create_team Site 1,
+    teams::suspend_team Site 1,
+    teams::resume_team Site 2,
+    teams::purge_team Site 1,
+    teams::reuse_name App 1,
     data::back_up App 10,
     data::verify Database 2,
     data::restore App 4,
@@ -121,6 +123,7 @@ actions![
     data::switch_over Database 2,
     data::promote Database 1,
     data::upgrade Database 1,
+    data::rotate_password Database 1,
     nodes::drain Host 1,
     nodes::evacuate Host 2,
     nodes::resume Site 3,

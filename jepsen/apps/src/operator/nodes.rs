@@ -5,6 +5,7 @@ use crate::checks::ledger::Ledger;
 use crate::cluster::membership::HOSTS;
 use crate::host::Host;
 use crate::site::{State, TICK};
+use crate::writes::Writes;
 use onward_api::wire::app_data::NodeData;
 use onward_statemachine::deployments::{agents, data, nodes};
 use onward_statemachine::{Command, NodeId};
@@ -140,7 +141,12 @@ impl State {
     /// The operator accepts that the apps return to their state in the backup, and that newer data has to be chosen again.
     fn rewind_ledgers(&mut self, backup: &ClusterBackup) {
         for (app, ledger) in &mut self.ledgers {
-            let earlier = backup.writes.get(app).cloned().unwrap_or_default();
+            // An import has replaced the content of the directory that the backup names.
+            let is_imported = |(at, writes): &(_, Writes)| *at >= backup.taken_at && writes.is_empty();
+            let earlier = match backup.writes.get(app) {
+                Some(writes) if !ledger.history.iter().any(is_imported) => writes.clone(),
+                _ => Writes::default(),
+            };
             ledger.current = ledger.clone_if_stable().unwrap_or_default().among(&earlier);
             ledger.replacements.clear();
             ledger.jobs.clear();

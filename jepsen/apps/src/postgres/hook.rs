@@ -242,6 +242,9 @@ impl State {
                 // The last WAL of the old version may end up in the archive of the new one.
                 self.excuse(&id.app, KnownFault::ArchiveGap);
             }
+            ["/bin/sh", "-c", script] if script.ends_with("./hook rotate") => {
+                self.primary_for(host, id)?;
+            }
             // The import of an empty dump.
             ["/bin/sh", ..] => {
                 let (source, primary) = self.primary_for(host, id)?;

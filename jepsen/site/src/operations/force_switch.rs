@@ -35,6 +35,7 @@ pub async fn run(site: &Site<'_>, _: Random) -> anyhow::Result<()> {
         app.is_lost.set(true);
     }
     activate(site, &new, " --force").await?;
+    super::restore_cluster::accept_tokens(site, new[0]).await?;
     for store in &site.replicated {
         store.restart().await?;
     }

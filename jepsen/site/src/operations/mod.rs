@@ -49,6 +49,7 @@ mod restore;
 mod restore_cluster;
 mod roll_back;
 mod rotate_keys;
+mod rotate_password;
 mod scale;
 mod send_logs;
 mod switch;
@@ -80,6 +81,7 @@ operations![
     restore_cluster,
     roll_back,
     rotate_keys,
+    rotate_password,
     scale,
     send_logs,
     switch,

@@ -3,6 +3,7 @@
 use super::{Random, pick};
 use crate::host::{Host, Kind};
 use crate::ledger::{Records, Snapshot};
+use crate::operator::items;
 use crate::site::Site;
 use anyhow::Context;
 
@@ -49,7 +50,17 @@ pub async fn replace_cluster(site: &Site<'_>, first: &Host<'_>, flag: &str) -> a
         .as_ref()
         .map(|backup| backup.recovery_key.clone());
     site.recovery_key.replace(key.unwrap_or_default());
-    Ok(())
+    accept_tokens(site, first).await
+}
+
+/// After a recovery, the members of teams can push again only once an administrator has accepted their tokens.
+pub async fn accept_tokens(site: &Site<'_>, server: &Host<'_>) -> anyhow::Result<()> {
+    let are_accepted = async || {
+        site.run_on(server, "recovery resume tokens --yes", "").await;
+        let status = site.try_query(server, "recovery").await;
+        status.is_some_and(|status| items(&status["paused"]).iter().all(|work| work["id"] != "tokens"))
+    };
+    site.expect("the tokens are accepted", are_accepted).await
 }
 
 /// Restores the last backup on a host and starts it. Returns what the backup contains.

@@ -157,6 +157,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         }
         Event::Assigned { id, service } => {
             SERVICES.put(txn, &service.app, id);
+            crate::teams::forget_claim(txn, &service.app)?;
             row.service = Some(service.clone());
         }
         Event::Ready {

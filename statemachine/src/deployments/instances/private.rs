@@ -1,4 +1,4 @@
-//! The ports at which apps reach each other. All private names of a node have one address, so the port says which app is meant.
+//! The ports at which apps reach each other. Ports are unique across the site, because one listener serves each.
 
 use crate::core::{Fault, Range, Table, Txn, View};
 use crate::deployments::apps::{self, Name};

@@ -5,7 +5,7 @@ use super::query;
 use super::types::*;
 use crate::core::{Fault, Revision, Stop, View};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::{addons, data, instances, pushes};
+use crate::deployments::{addons, agents, data, instances, pushes};
 use crate::{Command as AnyCommand, Event as Logged};
 use std::collections::BTreeSet;
 
@@ -121,8 +121,12 @@ pub(super) fn check(view: &dyn View, id: Id, entry: &Entry) -> Result<(), Stop<R
         }
     }
     let is_external = |part: &Part| matches!(part, Part::Addon(row, _) if row.service.as_ref().is_some_and(addons::Service::is_external));
-    if let Some((app, directory)) = own_directory(&parts)
-        && data::reinstatement(view, app, directory)?.is_none()
+    let is_gone = match (own_directory(&parts), &subject) {
+        (Some((app, directory)), _) => data::reinstatement(view, app, directory)?.is_none(),
+        (None, Subject::Preview(app)) => has_unidentified_data(view, app)?,
+        (None, _) => false,
+    };
+    if is_gone
         && !parts
             .iter()
             .any(|part| is_external(part) || matches!(part, Part::Backups(..)))
@@ -130,6 +134,17 @@ pub(super) fn check(view: &dyn View, id: Id, entry: &Entry) -> Result<(), Stop<R
         return refuse(Refusal::DataGone { subject });
     }
     Ok(())
+}
+
+/// An agent of 0.2.0 reports no directories, and deletes that of a deleted preview.
+fn has_unidentified_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    let Some(data) = data::get(view, app)? else {
+        return Ok(false);
+    };
+    Ok(
+        agents::kubernetes::get(view, data.node)?.is_none()
+            && data::directories(view, app)?.copies.is_empty(),
+    )
 }
 
 /// The directory that a preview or the server of an add-on had in use.

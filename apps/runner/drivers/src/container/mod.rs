@@ -69,6 +69,8 @@ struct Shared {
     seen: Mutex<BTreeMap<InstanceId, ObservedContainer>>,
     tracker: Tracker,
     gateways: Live<BTreeMap<Name, Ipv4Net>>,
+    build_network: Live<Option<Ipv4Net>>,
+    redirects_names: Live<Option<bool>>,
     /// Held while `gateways` is brought up to date.
     listing: tokio::sync::Mutex<()>,
     /// Held while a network is made.
@@ -169,6 +171,8 @@ impl ContainerDriver {
                 seen: Mutex::new(seen.collect()),
                 tracker: Tracker::new(),
                 gateways: Live::default(),
+                build_network: Live::default(),
+                redirects_names: Live::default(),
                 listing: tokio::sync::Mutex::default(),
                 making: tokio::sync::Mutex::default(),
                 joining: Mutex::default(),

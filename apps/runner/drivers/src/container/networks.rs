@@ -8,6 +8,7 @@ use ipnet::Ipv4Net;
 use onward_node::Live;
 use onward_statemachine::deployments::apps::Name;
 use std::collections::{BTreeMap, HashMap};
+use std::time::Duration;
 
 /// The prefix of an app's network: room for 125 containers.
 const PREFIX: u8 = 25;
@@ -15,11 +16,49 @@ const PREFIX: u8 = 25;
 const POOL_PREFIX: u8 = 20;
 /// How often a network is tried: others may take its addresses meanwhile.
 const TRIES: usize = 20;
+/// How long a node's first container waits for the redirection of private names.
+const REDIRECTION_TIME: Duration = Duration::from_secs(10);
 
 impl ContainerDriver {
     /// The network of each app on this node, with the address of its gateway.
     pub fn gateways(&self) -> Live<BTreeMap<Name, Ipv4Net>> {
         self.shared.gateways.clone()
+    }
+
+    /// The runtime's default network, on which it builds images.
+    pub fn build_network(&self) -> Live<Option<Ipv4Net>> {
+        self.shared.build_network.clone()
+    }
+
+    /// The node sets this to whether it redirects the addresses of private names, once it has tried.
+    pub fn redirects_names(&self) -> Live<Option<bool>> {
+        self.shared.redirects_names.clone()
+    }
+
+    /// If not, all private names of a container resolve to its gateway.
+    pub(super) async fn are_names_redirected(&self) -> bool {
+        let redirects = &self.shared.redirects_names;
+        let _ = tokio::time::timeout(REDIRECTION_TIME, redirects.until(Option::is_some)).await;
+        *redirects.get() == Some(true)
+    }
+
+    async fn look_at_build_network(&self) -> Result<(), DriverError> {
+        let found = self
+            .shared
+            .engine
+            .ask("cannot inspect the default container network", async |docker| {
+                docker
+                    .inspect_network("bridge", None::<InspectNetworkOptions>)
+                    .await
+            });
+        let ipam = match found.await {
+            Ok(network) => network.ipam,
+            Err(error) if error.is_missing() => None,
+            Err(error) => return Err(error.into()),
+        };
+        let network = ipam.and_then(|ipam| ipam.config?.iter().find_map(gateway));
+        self.shared.build_network.set(network.map(|it| it.trunc()));
+        Ok(())
     }
 
     /// An address in the upper half of a network whose subnet this node chose. The engine assigns addresses from the bottom.
@@ -43,6 +82,7 @@ impl ContainerDriver {
     pub(super) async fn look_at_networks(&self) -> Result<BTreeMap<String, Ipv4Net>, DriverError> {
         // An earlier answer must not replace a later one.
         let _alone = self.shared.listing.lock().await;
+        self.look_at_build_network().await?;
         let filters = HashMap::from([("label", vec![format!("{SCOPE}={}", self.shared.scope)])]);
         let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
         let listed = self

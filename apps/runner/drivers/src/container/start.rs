@@ -43,8 +43,8 @@ pub struct Contained {
     /// Shell text to run instead of the image's own command, if there is any.
     pub run: String,
     pub container: Container,
-    /// The private names of apps.
-    pub hosts: Vec<String>,
+    /// The private names of apps, with the addresses that the node redirects to them.
+    pub hosts: Vec<(String, std::net::Ipv4Addr)>,
     /// Whether what the image declares holds.
     pub heeds_image: bool,
     /// Whether the image has files where the app's data usually are.
@@ -259,13 +259,11 @@ impl ContainerDriver {
         let network = self.network(order.owner(app));
         self.make_network(&network).await?;
         let gateway = self.look_at_networks().await?.remove(&network);
-        let hosts = gateway.iter().flat_map(|gateway| {
-            order
-                .hosts
-                .iter()
-                .map(|name| format!("{name}:{}", gateway.addr()))
-        });
-        let hosts = hosts.collect();
+        let has_addresses = !order.hosts.is_empty() && self.are_names_redirected().await;
+        let hosts = Vec::from_iter(order.hosts.iter().filter_map(|(name, own)| {
+            let address = if has_addresses { *own } else { gateway?.addr() };
+            Some(format!("{name}:{address}"))
+        }));
         let mut env = order.variables((app, release), env, config);
         let mut binds = Vec::new();
         if order.setup.service.is_none() {

@@ -4,6 +4,7 @@
 //! no link is followed and nothing in the file is trusted beyond that app.
 
 use nix::fcntl::OFlag;
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::data::Identity;
 use std::fs::{self, File, OpenOptions, Permissions};
 use std::io::{self, Read, Write};
@@ -23,6 +24,9 @@ pub struct Marker {
     pub content: Content,
     /// Set on a directory that could not be renamed, such as a mount point.
     pub is_superseded: bool,
+    /// The [claim](onward_statemachine::teams::claim) of the app's name under which the data was written, or 0 if there was
+    /// none. `None` below feature level 13.
+    pub claim: Option<Revision>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +56,7 @@ impl Marker {
             store,
             content,
             is_superseded: false,
+            claim: None,
         }
     }
 
@@ -89,6 +94,7 @@ impl Marker {
                 .into_iter()
                 .find(|it| Some(it.name()) == field("content"))?,
             is_superseded: field("superseded")?.parse().ok()?,
+            claim: field("claim").and_then(|it| it.parse().ok()).map(Revision),
         })
     }
 
@@ -97,7 +103,7 @@ impl Marker {
         let new = directory.join(NEW_MARKER);
         let _ = fs::remove_file(&new);
         let mut file = File::create_new(&new)?;
-        let text = format!(
+        let mut text = format!(
             "# Onward identifies this data directory by this file. Do not edit or delete it.\n\
              id={}\ngeneration={}\nstore={}\ncontent={}\nsuperseded={}\n",
             self.identity.id,
@@ -106,6 +112,7 @@ impl Marker {
             self.content.name(),
             self.is_superseded
         );
+        text.extend(self.claim.map(|claim| format!("claim={claim}\n")));
         file.write_all(text.as_bytes())?;
         // Some apps read all of their files, or change their owners.
         file.set_permissions(Permissions::from_mode(0o644))?;

@@ -4,6 +4,7 @@ use crate::core::{Revision, Stop, View, check_label};
 use crate::deployments::addons::{self, Id};
 use crate::deployments::apps::{self, Name};
 use crate::deployments::data;
+use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -211,6 +212,15 @@ fn write(
     // Any two members include one with every commit, and Patroni compares those that run.
     let runs = |member: &&Name| group.state(member).is_some_and(|it| it != MemberState::Starting);
     if elects && group.is_unverified && group.members.iter().filter(runs).count() + 1 < group.members.len() {
+        return refuse(Refusal::TooFewMembers);
+    }
+    // Until the group has had a synchronous standby, the service app has committed alone.
+    if elects
+        && group.is_unverified
+        && !group.is_strict
+        && !runs(&group.service())
+        && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
+    {
         return refuse(Refusal::TooFewMembers);
     }
     Ok(Event::Written {

@@ -47,6 +47,7 @@ pub(in crate::deployments::addons) fn evolve(
         Event::Formed { members, version } => {
             for (index, member) in members.iter().enumerate() {
                 SERVICES.put(txn, member, id);
+                crate::teams::forget_claim(txn, member)?;
                 for name in port_names(member, index == 0) {
                     private::give(txn, &name)?;
                 }

@@ -1,5 +1,6 @@
 //! The full declaration of an app.
 
+use super::AuthMode;
 use super::container::{Container, Service};
 use super::delivery::{Environment, Previews, Push};
 use super::parts::{Auth, Backup, Instruction, Process, RouteOptions};
@@ -219,6 +220,28 @@ pub struct Spec {
     /// The Compose files that each push deploys, such as `[compose.yaml]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compose: Vec<String>,
+}
+
+impl Spec {
+    /// A published port that would newly bypass the app's sign-in rules, although the change from `before` has not `named` it.
+    pub fn unconfirmed_bypass(&self, before: &Spec, named: &[u16]) -> Option<u16> {
+        let bypassing = |spec: &Spec| {
+            let requires_sign_in = spec.auth.values().any(|rule| rule.mode == AuthMode::Hard);
+            let ports = if requires_sign_in { &spec.ports[..] } else { &[] };
+            Vec::from_iter(ports.iter().map(|port| port.listen))
+        };
+        let known = bypassing(before);
+        bypassing(self)
+            .into_iter()
+            .find(|port| !known.contains(port) && !named.contains(port))
+    }
+
+    /// The warning for such a port, if the change has named it.
+    pub fn bypass_warning(app: &str, port: u16) -> String {
+        format!(
+            "port {port} of app `{app}` is open to everyone, because sign-in does not protect published ports"
+        )
+    }
 }
 
 impl Default for Spec {
