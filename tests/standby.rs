@@ -386,6 +386,7 @@ fn a_secured_site_invites_an_observer_and_is_replaced_by_it() {
     };
     let _new = paste(&second, &said(&first.cli(&["cluster", "invite", "--observer"])));
     eventually("the observer has joined", || is_observing(&second));
+    said(&first.cli(&["token", "create", "reports", "--role", "reader"]));
     said(&first.cli(&["kv", "put", "site/name", "north"]));
     eventually("the observer has the key", || {
         second.cli(&["kv", "get", "site/name"]).status.success()

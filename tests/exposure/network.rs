@@ -125,13 +125,16 @@ fn containers_are_isolated_and_count_toward_the_disk_quota() {
     // Each container reaches private ports at its own gateway, and each name has an address of its own.
     let [private, _] = addresses(&site, "red-app");
     let (_, port) = private.split_once(':').expect("a port");
-    let from_box = |team: &str| {
-        let script = format!("/bin/busybox wget -qO- http://{team}-app.internal:{port}/pid");
+    let from_box = |team: &str, host: &str| {
+        let script = format!("/bin/busybox wget -qO- http://{host}:{port}/pid");
         in_box(&format!("{team}-box"), &script).status.success()
     };
-    assert_eq!(["red", "blue"].map(from_box), [true, false]);
+    let gateway = "$(/bin/busybox ip route | /bin/busybox awk '/^default/ {print $3}')";
+    assert!(from_box("red", "red-app.internal") && from_box("red", gateway));
+    assert!(!from_box("blue", gateway));
     site.ok(&words("team share red-app --with blue"), "");
-    eventually("sharing opens the private port", || from_box("blue"));
+    eventually("sharing opens the private port", || from_box("blue", gateway));
+    assert!(!from_box("blue", "blue-app.internal"));
 
     site.ok(&words("team set red --disk 20"), "");
     let filled = in_box(

@@ -1,7 +1,7 @@
 use super::Event;
 use super::inheritance::{family, parent_of};
 use super::owners::Owners;
-use super::query::{defaults, exists, get, is_free, is_in_use, object_exists, owner};
+use super::query::{defaults, exists, get, has_safeguards, is_free, is_in_use, object_exists, owner};
 use super::terms::{self, Policy, TERMS_FEATURE_LEVEL, Terms};
 use super::types::*;
 use crate::access::{self, Grants, Kind, Needs, Objects, Verb};
@@ -356,6 +356,12 @@ fn assign(
         if owner(view, object)?.team != team || !is_in_use(view, object)? {
             assigned.extend(moved_with(view, object)?);
         }
+    }
+    // The purge would delete the objects for good.
+    let is_purged = terms::suspension(view, team)?.is_some_and(|it| it.deletion.is_some());
+    if is_purged && !assigned.is_empty() && has_safeguards(view)? {
+        let name = team.to_owned();
+        return refuse(Refusal::Suspended { name });
     }
     if team != DEFAULT {
         let count = Owners::read(view)?.of_team(team).len() + assigned.len();

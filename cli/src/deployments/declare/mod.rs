@@ -110,7 +110,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
             .and_then(|it| it.port);
         let target = target.map(|it| format!(":{it}")).unwrap_or_default();
         return Err(Failure::Refused(format!(
-            "app `{app}` publishes port {port}, which sign-in does not protect; add `--publish {port}-` to close the port, \
+            "app `{app}` would publish port {port}, which sign-in does not protect; add `--publish {port}-` to close the port, \
              or `--publish {port}{target}` to keep it open to everyone"
         )));
     }

@@ -325,14 +325,20 @@ pub(crate) fn team_follow_ups(view: &dyn View, command: &teams::Command) -> Resu
     let (teams::Command::Purge { name } | teams::Command::Delete { name }) = command else {
         return Ok(Vec::new());
     };
-    let own = query::all(view)?
-        .into_iter()
-        .filter(|(_, entry)| entry.team == *name);
-    let discard = |(id, _)| Command::Discard {
+    let mut own = Vec::new();
+    for (id, entry) in query::all(view)? {
+        // A purge also deletes the data of an entry whose name an operator has since given to the team.
+        let is_purged = matches!(command, teams::Command::Purge { .. })
+            && teams::team_of(view, entry.subject.app())? == *name;
+        if entry.team == *name || is_purged {
+            own.push(id);
+        }
+    }
+    let discard = |id| Command::Discard {
         id,
         app: None,
         reason: Reason::TeamDeleted,
         abandon: false,
     };
-    Ok(own.map(discard).map(AnyCommand::Trash).collect())
+    Ok(own.into_iter().map(discard).map(AnyCommand::Trash).collect())
 }
