@@ -162,6 +162,8 @@ fn the_manual_recovers_a_cluster_that_lost_its_majority() {
     refused(&joined, "contains the data of another cluster");
     survivor.service = Some(paste(&survivor.machine, &invitation));
     until_members_are(&new.machine, &[3, 4]);
+    let tokens = new.follow(&next(), "");
+    assert!(tokens.contains("ann"), "{tokens}");
     new.follow(&next(), "");
     assert!(steps.is_empty(), "the manual has further steps: {steps:?}");
 

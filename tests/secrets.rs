@@ -172,7 +172,10 @@ fn an_app_is_given_a_secret_that_nobody_else_sees() {
         ask.args(arguments).args(["--server", &socket]);
         said(&run(&mut ask, ""))
     };
-    let status: Value = serde_json::from_str(&ask(&["cluster", "status", "-o", "json"])).expect("JSON");
+    // The alarm about the suspended tokens changes the exit code.
+    let mut status = Command::new(ONWARD);
+    status.args(["cluster", "status", "-o", "json", "--server", &socket]);
+    let status: Value = serde_json::from_slice(&run(&mut status, "").stdout).expect("JSON");
     let id = status["cluster_id"].as_str().expect("text");
     assert_eq!(deployments::instances_of(id), 1);
     ask(&["app", "stop", "web", "--yes"]);
