@@ -1,0 +1,2 @@
+# shellcheck shell=sh
+# Rebuilds the indexes whose collation library has changed.
