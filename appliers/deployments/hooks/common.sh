@@ -81,8 +81,21 @@ wait_for_server() {
     done
 }
 
+# Fails unless program $1 has option $2. The BusyBox versions of these programs lack options, or are left out.
+require_option() {
+    "$1" --help 2>&1 | grep -q -e "$2" ||
+        fail "$1 from util-linux is not installed, and BusyBox cannot replace it; use an image based on Debian or Ubuntu" \
+            "instead of Alpine, or install util-linux (Alpine: the packages flock and setpriv)"
+}
+
+require_util_linux() {
+    require_option flock --timeout
+    require_option setpriv --pdeathsig
+}
+
 # The server inherits the lock, so it is held until the last process of the server has exited.
 lock_state() {
+    require_util_linux
     mkdir -p "$state"
     exec 9<"$state"
     flock -w 60 9 || fail "another server is still using $state"
@@ -98,23 +111,34 @@ create_admin_password() {
 
 # An orphaned earlier restore may still be running.
 lock_restore() {
+    require_option flock --timeout
     exec 8<"$DATA_DIR"
     flock -w 600 8 || fail "another restore is still in progress; try again later"
 }
 
-# A server that has had data never starts again with an empty database.
+# A server that has had data never starts again with an empty database. The arguments are the paths in $state without which
+# it would; the default is `data`.
+# shellcheck disable=SC2120 # not every hook passes paths
 require_data() {
     [ ! -d "$state" ] || [ -x "$state" ] || fail "user $(id -un) cannot access $state; give it the owner of $DATA_DIR with chown -R"
-    [ -d "$state/data" ] || [ ! -e "$DATA_DIR/initialized" ] ||
-        fail "$state/data is missing; put it back, or restore a backup with \`onward addon restore\`"
+    [ -e "$DATA_DIR/initialized" ] || return 0
+    [ $# -gt 0 ] || set -- data
+    for essential; do
+        [ -e "$state/$essential" ] ||
+            fail "$state/$essential is missing; put it back, or restore a backup with \`onward addon restore\`"
+    done
 }
+
+# From now on, `require_data` applies.
+mark_initialized() { [ -e "$DATA_DIR/initialized" ] || touch "$DATA_DIR/initialized"; }
 
 # Options
 
 : "${ADDON_VERSION:=}" "${ADDON_LOCALE:=}" "${ADDON_EXTENSIONS:=}" "${ADDON_MEMORY_MIB:=}" "${ADDON_SETTINGS:=}"
 
-# Fails if a setting is not among the arguments.
+# Fails if a setting is not among the arguments. The `check` of every database calls this, so it also checks the shared tools.
 allow_settings() {
+    require_util_linux
     for setting in $ADDON_SETTINGS; do
         case " $* " in *" ${setting%%=*} "*) ;; *) fail "unsupported setting ${setting%%=*}; supported settings: ${*:-none}" ;; esac
     done
