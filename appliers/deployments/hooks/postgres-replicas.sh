@@ -142,11 +142,13 @@ postgresql:
   data_dir: '$directory/data'
   pgpass: '$directory/patroni/pgpass'
   authentication: {superuser: $login, replication: $login}
-  pg_hba: [host all all all scram-sha-256, host replication postgres all scram-sha-256]
   create_replica_methods: [clone]
   clone: {command: sh patroni/clone}
+  pre_promote: sh patroni/collation promote
+  callbacks: {on_start: sh patroni/collation, on_role_change: sh patroni/collation}
   remove_data_directory_on_rewind_failure: true
   parameters:
+    hba_file: '$directory/patroni/hba.conf'
     unix_socket_directories: ''
     ssl: 'on'
     authentication_timeout: 15
@@ -177,6 +179,7 @@ serve_member() {
     mkdir patroni
     problem=$(create_member_certificate 2>&1) || fail "cannot create Patroni's certificate: $problem"
     patroni_config >patroni/config.yml
+    prepare_member_collations
     # An interrupted clone must not pass for data.
     cat >patroni/clone <<'SCRIPT'
 for argument; do case $argument in --connstring=*) source=${argument#*=} ;; esac; done
@@ -189,6 +192,7 @@ SCRIPT
     trap 'stopping=yes' TERM INT
     $unprivileged setpriv --pdeathsig TERM patroni patroni/config.yml &
     server=$!
+    watch_member_collations
     status=0
     [ -n "$stopping" ] || wait "$server" || status=$?
     # Patroni hands over to a standby before it exits.
