@@ -10,13 +10,17 @@ portable_sql() {
         FROM pg_database d WHERE datname = current_database()")
     touch "$work/notes" "$work/extensions" "$work/settings.sql"
     roles=$(query --command="SELECT string_agg(rolname, ' ') FROM pg_roles")
-    ROLES=$roles WORK=$work LC_ALL=C awk -v database="$PGDATABASE" -v locale="$locale" '
+    # Before version 15, the administrator owns the schema `public`. If it is missing, the restore creates it.
+    owns_public=$(query --command="SELECT NOT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'public' AND NOT pg_has_role(nspowner, 'USAGE'))")
+    ROLES=$roles WORK=$work LC_ALL=C awk -v database="$PGDATABASE" -v locale="$locale" -v owns_public="$owns_public" '
     function note(text) { print text > (ENVIRON["WORK"] "/notes") }
     function drop(what) { return ++dropped[what] }
     function language(name) { sub(/\..*/, "", name); gsub(/_/, "-", name); return name }
     # The app cannot set every parameter, and one that it cannot set must not fail the import.
-    function keep_setting(text) {
-        printf "SET client_min_messages = warning; DO $onward$ BEGIN ALTER DATABASE \"%s\" SET %s\n", database, text > settings
+    function keep_setting(text, scope) {
+        if (tolower(text) ~ /^"?synchronous_commit[" =]/)
+            return drop("the setting synchronous_commit, with which a crash or a failover could lose acknowledged commits")
+        printf "SET client_min_messages = warning; DO $onward$ BEGIN ALTER %sDATABASE \"%s\" SET %s\n", scope, database, text > settings
         print "EXCEPTION WHEN OTHERS THEN RAISE WARNING \047dropped a database setting: %\047, SQLERRM; END $onward$;" > settings
     }
     function compare_locale(line) {
@@ -33,8 +37,13 @@ portable_sql() {
             keep_setting(substr(line, index(line, " SET ") + 5))
             return 1
         }
-        if (line ~ /^ALTER .* OWNER TO [^;]*;\r?$/) {
+        if (line ~ /^ALTER ROLE [^ ]* IN DATABASE [^ ]* SET .*;\r?$/ && $3 == database_owner) {
+            keep_setting(substr(line, index(line, " SET ") + 5), "ROLE CURRENT_USER IN ")
+            return 1
+        }
+        if (line ~ /^ALTER .* OWNER TO ([^ ;"\047]*|("[^"]*")+);\r?$/) {
             sub(/.* OWNER TO /, "", line); sub(/;\r?$/, "", line)
+            if ($2 == "DATABASE") database_owner = line
             if (!owners[line]++ && line != database && line != "pg_database_owner") note("changed: the app now owns the objects of role " line)
             return 1
         }
@@ -43,16 +52,24 @@ portable_sql() {
             return line ~ / ON DATABASE / || drop("privileges of " role)
         }
         if (line ~ /^(CREATE|ALTER|COMMENT ON) EVENT TRIGGER /) return drop("event triggers")
-        if (line ~ /^(CREATE|ALTER|COMMENT ON) (PUBLICATION|SUBSCRIPTION) /) return drop("publications and subscriptions")
+        if (line ~ /^(CREATE|ALTER|COMMENT ON) SUBSCRIPTION /) return drop("subscriptions")
+        # Only a superuser can publish tables without naming them.
+        if (match(line, /^(CREATE|ALTER|COMMENT ON) PUBLICATION (("[^"]*")+|[^ ;]*)/)) {
+            publication = substr(line, 1, RLENGTH); action = substr(line, RLENGTH + 1)
+            sub(/^(CREATE|ALTER|COMMENT ON) PUBLICATION /, "", publication)
+            if (action ~ /^ FOR ALL /) unpublished[publication]
+            return (publication in unpublished || action ~ /^ ADD (ALL )?TABLES IN SCHEMA /) && drop("publications of all tables or of schemas")
+        }
         if (line ~ /^ALTER ROLE /) return drop("the role setting " (match(line, / SET [^ ]*/) ? substr(line, RSTART + 5, RLENGTH - 5) : ""))
         if (line ~ /^ALTER DATABASE /) return drop("database properties")
         if (line ~ /^SET default_tablespace /) return line ~ /\047\047/ || drop("tablespaces")
         if (line ~ /^CREATE EXTENSION IF NOT EXISTS "?pg_stat_statements"? /)
             return ENVIRON["ADDON_EXTENSIONS"] ~ /pg_stat_statements/ || drop("the extension pg_stat_statements")
         return line ~ /^(DROP|(RE)?SET SESSION AUTHORIZATION) / ||
-            line ~ /^ALTER TABLE .* DROP (CONSTRAINT|DEFAULT)/ ||
-            line ~ /^(CREATE|COMMENT ON|SECURITY LABEL .* ON) DATABASE / ||
-            line ~ /^COMMENT ON (EXTENSION |SCHEMA "?public"? )/ ||
+            line ~ /^ALTER TABLE .* DROP (CONSTRAINT (IF EXISTS )?([^ ;"\047]*|("[^"]*")+)|DEFAULT);\r?$/ ||
+            line ~ /^(CREATE|SECURITY LABEL .* ON) DATABASE / ||
+            line ~ /^COMMENT ON EXTENSION / ||
+            line ~ /^COMMENT ON SCHEMA "?public"? / && owns_public != "t" ||
             line ~ /^SELECT pg_catalog.lo_unlink/ ||
             line ~ /^CREATE SCHEMA "?public"?;/ ||
             line ~ /^SET transaction_timeout / ||
@@ -61,6 +78,7 @@ portable_sql() {
     function adapt() {
         # Functions in indexes and constraints often rely on the search path.
         if (/^SELECT pg_catalog.set_config\(\047search_path\047, \047\047/) $0 = "SET search_path = public, heroku_ext, extensions;"
+        sub(/^COMMENT ON DATABASE (("[^"]*")+|[^ ]*)/, "COMMENT ON DATABASE \"" database "\"")
         # The schema of an extension that the administrator has created still exists.
         if (/^CREATE SCHEMA / && $3 != "IF") sub(/SCHEMA/, "SCHEMA IF NOT EXISTS")
         if (/^CREATE EXTENSION IF NOT EXISTS [^ ]* WITH SCHEMA /) {
