@@ -209,7 +209,7 @@ fn a_destination_that_fails_is_counted_and_said() {
 }
 
 impl Moto {
-    fn with_bucket(dir: &Path) -> Moto {
+    pub fn with_bucket(dir: &Path) -> Moto {
         let server = Moto::spawn(dir, "http", &[]);
         eventually("the S3 server takes a bucket", || {
             let made = server.http.put(format!("{}/backups", server.endpoint)).send();
@@ -255,7 +255,7 @@ impl Moto {
     }
 
     /// The names of the objects.
-    fn names(&self) -> Vec<String> {
+    pub fn names(&self) -> Vec<String> {
         let url = format!("{}/backups?list-type=2&prefix=site/", self.endpoint);
         let listed = self
             .http

@@ -177,7 +177,7 @@ pub const HUNTS: &[Hunt] = &[
     simulate_apps(Mutant::DirectoryUnverified, &["durability"]),
     simulate_apps(Mutant::RevertDeletesData, &["durability"]),
     simulate_apps(Mutant::FailoverWithoutAlarm, &["durability"]),
-    simulate_apps(Mutant::WalDeletedUnreported, &["recovery"]),
+    simulate_apps(Mutant::GapIgnored, &["recovery"]),
     simulate_apps(Mutant::ReplayEndsEarly, &["recovery"]),
     simulate_apps(Mutant::WalExpiresEarly, &["recovery"]),
     simulate_apps(Mutant::DumpNotLoaded, &["effects"]),

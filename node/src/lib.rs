@@ -35,6 +35,7 @@ mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 mod trial;
+mod wal_flush;
 
 pub use agents::{AgentFigures, Agents};
 pub use apps::{AppFigures, AppLoad, AppLoads, Apps, Databases, SiteResponses, add_loads};
@@ -66,6 +67,7 @@ pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
 pub use secrets::{Secrets, Unsealed};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
 pub use trial::tried;
+pub use wal_flush::flush_archives;
 
 use std::future::Future;
 use std::pin::Pin;

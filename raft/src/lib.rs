@@ -61,6 +61,7 @@ pub use platform::tls::PeerTls;
 pub use state::damage::damage_rows;
 
 /// A log filter that keeps what this crate logs, without the everyday messages of openraft, such as an error for each
-/// request that arrives while a node stops.
-pub const LOG_DIRECTIVE: &str =
-    "openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off";
+/// request that arrives while a node stops. The only errors of these modules are that Raft has stopped, whose cause is logged
+/// elsewhere.
+pub const LOG_DIRECTIVE: &str = "openraft=error,openraft::raft::raft_inner=off,openraft::raft::stream_append=off,\
+    openraft::core::heartbeat=off,openraft::core::sm::handle=off,openraft::storage::callback=off";

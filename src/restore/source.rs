@@ -169,6 +169,7 @@ mod tests {
             taken_at_ms,
             revision,
             cluster,
+            is_interim: false,
         }
         .to_string()
     }

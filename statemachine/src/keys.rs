@@ -426,3 +426,10 @@ pub const CERTIFICATE_KEYS: u8 = 0xd2;
 pub const NAME_CLAIMS: u8 = 0xd3;
 /// The revision at which the ACME account got its key, one row.
 pub const ACME_ACCOUNT_KEY: u8 = 0xd4;
+
+/// The end, size and problems of each database's WAL archive, by app.
+pub const WAL_ARCHIVES: u8 = 0xd5;
+/// The WAL files in each batch, by (app, revision).
+pub const WAL_SEGMENTS: u8 = 0xd6;
+/// The databases that are to archive their latest writes, by app.
+pub const WAL_FLUSHES: u8 = 0xd7;

@@ -1,5 +1,6 @@
 //! Add-ons with real servers.
 
+mod archive;
 mod backups;
 pub mod hooks;
 mod options;

@@ -6,12 +6,12 @@ use crate::support::{Cluster, eventually, eventually_within};
 use serde_json::Value;
 use std::time::Duration;
 
-fn period(cluster: &Cluster) -> Value {
+pub fn period(cluster: &Cluster) -> Value {
     json(cluster, "addon list shop")["addons"][0]["recoverable"].take()
 }
 
 /// Creates the table `orders` after the first backup, so that it is only in the archived log.
-fn create_shop(cluster: &Cluster) {
+pub fn create_shop(cluster: &Cluster) {
     told(cluster, "addon add shop postgres");
     eventually("the database is recoverable", || period(cluster).is_object());
     sql(
@@ -21,11 +21,11 @@ fn create_shop(cluster: &Cluster) {
     );
 }
 
-fn orders(cluster: &Cluster, app: &str) -> String {
+pub fn orders(cluster: &Cluster, app: &str) -> String {
     sql(cluster, app, "SELECT array_agg(id ORDER BY id) FROM orders")
 }
 
-fn now(cluster: &Cluster) -> String {
+pub fn now(cluster: &Cluster) -> String {
     sql(cluster, "shop", "SELECT to_json(now()) #>> '{}'")
 }
 

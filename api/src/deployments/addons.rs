@@ -7,16 +7,20 @@ use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
 use crate::server::params::query;
-use crate::server::problem::{QUERY_INVALID, codes};
+use crate::server::problem::{BODY_INVALID, Problem, QUERY_INVALID, codes};
 use crate::server::request::{Call, Fresh, Json, OptionalParams, Params, Path};
 use crate::wire::addons::{Addon, AddonOptions, AddonState, Addons, UpgradeAddon};
 use crate::wire::latest::apps::Event;
 use onward_formats::reason::last_line;
 use onward_statemachine::deployments::addons::{self, Id, State, replication};
 use onward_statemachine::deployments::apps::{self, Name};
-use onward_statemachine::deployments::{data, instances};
+use onward_statemachine::deployments::data::{self, ArchiveCommand};
+use onward_statemachine::deployments::instances;
 use onward_statemachine::recovery;
 use onward_statemachine::{Command, Fault, View};
+
+/// The size of one WAL file.
+const ARCHIVE_BUDGET_MIB_MIN: u32 = 16;
 
 codes!(addons::Refusal {
     /// The add-on name is invalid.
@@ -302,15 +306,49 @@ async fn configure(
         kind,
     };
     crate::secrets::routes::wait_for_first_key(&app).await;
-    let options = Box::new(options.convert());
-    let mut commands = vec![Command::Addons(addons::Command::Configure {
-        id: id.clone(),
-        options,
-    })];
+    let mut commands = configuration(&app, &id, options).await?;
     if deploy == Some(true) {
         commands.push(Command::Addons(addons::Command::AddAndDeploy { id }));
     }
     app.propose_together(call, commands).await?.answer()
+}
+
+/// The commands that request options. A smaller archive takes effect with them, because the rest may need the space.
+async fn configuration(app: &App, id: &Id, options: AddonOptions) -> Result<Vec<Command>, Problem> {
+    let budget_mib = options.archive_budget_mib;
+    let options: Box<addons::Options> = Box::new(options.convert());
+    let found = app.read(Fresh::default(), |view| {
+        let Some(service) = addons::get(view, id)?.and_then(|it| it.service) else {
+            return Ok(None);
+        };
+        let is_archiving = data::archive(view, &service.app)?.budget.is_some();
+        Ok(is_archiving.then_some((service.app, addons::configuration(view, id)?)))
+    });
+    let is_unchanged = |it: &addons::Configuration| *it.wanted() == *options;
+    let configure = Command::Addons(addons::Command::Configure {
+        id: id.clone(),
+        options: options.clone(),
+    });
+    match (found.await?.value, budget_mib) {
+        (None, None) => Ok(vec![configure]),
+        (_, Some(mib)) if mib < ARCHIVE_BUDGET_MIB_MIN => Err(BODY_INVALID.because(format!(
+            "invalid archive budget: {mib} MiB (minimum {ARCHIVE_BUDGET_MIB_MIN} MiB)"
+        ))),
+        (None, Some(_)) => Err(BODY_INVALID.because(format!(
+            "{id} has no WAL archive; set the budget once a managed PostgreSQL add-on has its first backup"
+        ))),
+        (Some((service, present)), _) => {
+            let budget = budget_mib.map(|mib| ArchiveCommand::SetBudget {
+                bytes: u64::from(mib) << 20,
+            });
+            let configure = (budget.is_none() || !is_unchanged(&present)).then_some(configure);
+            let of_archive = budget.into_iter().chain([ArchiveCommand::Expire]);
+            Ok(configure
+                .into_iter()
+                .chain(of_archive.map(|it| it.on(&service)))
+                .collect())
+        }
+    }
 }
 
 async fn upgrade(
@@ -398,6 +436,7 @@ impl ConvertFrom<addons::Options> for AddonOptions {
             memory_mib: options.memory_mib,
             settings: options.settings,
             recovery_days: options.recovery_days,
+            archive_budget_mib: None,
             replicas: options.replicas,
         }
     }

@@ -78,6 +78,9 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
             backup,
         });
     }
+    entry
+        .alarms
+        .extend(data_alarms::archive(view, app, &directories)?);
     let backups = data::backups(view, app)?;
     if directories.archives_in_vain(&backups) {
         entry.alarms.push(AppAlarm::NotRecoverable { app: app.clone() });

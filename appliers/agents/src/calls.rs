@@ -181,6 +181,7 @@ impl Calls {
                 is_linearizable,
             } => respond(stream, link.data_records(apps, is_linearizable).await).await,
             Request::TaskFiles(app) => respond(stream, self.task_files(app).await).await,
+            Request::ArchiveEnd(app) => respond(stream, self.archive_end(app).await).await,
             Request::NameClaim(app) => respond(stream, link.name_claim(app).await).await,
             Request::LogDrains(mut counts) => {
                 let targets = self.log_drains(&counts);
@@ -251,6 +252,10 @@ impl Calls {
             | Report::BackupTaken { digest, .. }
             | Report::PackStored { digest, .. }
             | Report::BackupStored { digest, .. }
+            | Report::SegmentsArchived {
+                batch: WalBatch { digest, .. },
+                ..
+            }
             | Report::WalArchived {
                 batch: WalBatch { digest, .. },
                 ..
@@ -403,6 +408,12 @@ impl Calls {
             }
         }
         Ok(None)
+    }
+
+    async fn archive_end(&self, app: Name) -> Result<Option<data::ArchiveEnd>, CallError> {
+        let is_own = self.permissions().archives_wal(&app);
+        self.require(is_own, format_args!("the WAL archive of app `{app}`"))?;
+        self.link.archive_end(app).await
     }
 
     async fn task_files(&self, app: Name) -> Result<TaskFiles, CallError> {

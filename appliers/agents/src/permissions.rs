@@ -138,7 +138,7 @@ impl Permissions {
             || self.assignment.own_data.keys().any(|app| self.archives_wal(app))
     }
 
-    fn archives_wal(&self, app: &Name) -> bool {
+    pub(crate) fn archives_wal(&self, app: &Name) -> bool {
         self.assignment
             .catalog
             .get(app)
@@ -209,7 +209,10 @@ impl Permissions {
             }
             // The report claims nothing, and only a user can switch to one of its directories.
             Report::DataDirectories { directories, .. } => directories.len() <= REPORTED_MAX,
-            Report::WalArchived { app, .. } => self.archives_wal(app),
+            Report::WalArchived { app, .. }
+            | Report::SegmentsArchived { app, .. }
+            | Report::BehindArchive { app }
+            | Report::Replayed { app, .. } => self.archives_wal(app),
             Report::DataTaskFailed { app, .. } => task(app).is_some(),
         }
     }

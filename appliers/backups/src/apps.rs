@@ -10,27 +10,41 @@ use tokio::time::Instant;
 /// The longest that a backup waits for them, if half the time between two backups is not shorter. What comes later is in the
 /// next one.
 const PATIENCE: Duration = Duration::from_secs(600);
-const LOOK: Duration = Duration::from_millis(200);
 
-/// Asks for backups of all apps that need one, and waits for them. An app whose backup fails has an alarm of its own.
-pub(crate) async fn back_up(pass: &Pass, interval: Duration) {
+/// The backups of apps that a backup of the cluster waits for. An app whose backup fails has an alarm of its own.
+pub(crate) struct Requested {
+    apps: Vec<Name>,
+    deadline: Instant,
+}
+
+impl Requested {
+    pub(crate) fn is_pending(&self, pass: &Pass) -> bool {
+        Instant::now() < self.deadline && self.apps.iter().any(|app| is_asked(pass, app))
+    }
+}
+
+fn is_asked(pass: &Pass, app: &Name) -> bool {
+    pass.read(|view| data::backups(view, app)).asked.is_some()
+}
+
+/// Asks for backups of all apps that need one.
+pub(crate) async fn request(pass: &Pass, interval: Duration) -> Requested {
     // A backup that fails is tried again soon, and needs no new ones.
     let fresh = Millis(pass.now().0.saturating_sub(interval.as_millis() as u64 / 2));
-    let apps = pass.read(|view| due(view, fresh));
-    let is_asked = |app| pass.read(|view| data::backups(view, app)).asked.is_some();
-    for app in Vec::from_iter(apps.iter().filter(|app| !is_asked(*app)).cloned()) {
+    let mut apps = pass.read(|view| due(view, fresh));
+    for app in Vec::from_iter(apps.iter().filter(|app| !is_asked(pass, app)).cloned()) {
         let ask = data::Command::Backups {
             app,
             command: BackupCommand::Ask,
         };
         if let Err(error) = pass.propose(Command::AppData(ask)).await {
-            return pass.failed(format_args!("cannot request app data backups: {error}"));
+            pass.failed(format_args!("cannot request app data backups: {error}"));
+            apps.clear();
+            break;
         }
     }
-    let give_up = Instant::now() + PATIENCE.min(interval / 2);
-    while apps.iter().any(is_asked) && Instant::now() < give_up {
-        tokio::time::sleep(LOOK).await;
-    }
+    let deadline = Instant::now() + PATIENCE.min(interval / 2);
+    Requested { apps, deadline }
 }
 
 /// The apps with data whose last backup, or try at one, is from before `fresh`.

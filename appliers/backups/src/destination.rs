@@ -21,7 +21,11 @@ pub struct Name {
     pub taken_at_ms: u64,
     pub revision: u64,
     pub cluster: Uuid,
+    /// Whether it was taken between two scheduled backups, for new WAL. The next backup replaces it.
+    pub is_interim: bool,
 }
+
+const INTERIM: &str = "-wal";
 
 impl Name {
     /// The name prefix of the backups of `cluster`.
@@ -32,12 +36,14 @@ impl Name {
     /// Parses the name of a backup.
     pub fn parse(text: &str) -> Option<Name> {
         let rest = text.strip_prefix("onward-")?.strip_suffix(".backup")?;
-        let (rest, revision) = rest.rsplit_once("-r")?;
+        let without_mark = rest.strip_suffix(INTERIM);
+        let (rest, revision) = without_mark.unwrap_or(rest).rsplit_once("-r")?;
         let (cluster, taken_at) = rest.rsplit_once('-')?;
         Some(Name {
             taken_at_ms: taken_at.parse().ok()?,
             revision: revision.parse().ok()?,
             cluster: cluster.parse().ok()?,
+            is_interim: without_mark.is_some(),
         })
     }
 }
@@ -48,9 +54,11 @@ impl std::fmt::Display for Name {
             taken_at_ms,
             revision,
             cluster,
+            is_interim,
         } = self;
+        let mark = if *is_interim { INTERIM } else { "" };
         let begin = Name::begin(*cluster);
-        write!(f, "{begin}{taken_at_ms:013}-r{revision}.backup")
+        write!(f, "{begin}{taken_at_ms:013}-r{revision}{mark}.backup")
     }
 }
 
@@ -62,10 +70,18 @@ pub fn of_cluster(mut names: Vec<Name>, cluster: Uuid, horizon_ms: u64) -> Vec<N
     names
 }
 
-/// The backups to delete so that `keep` stay of `names`, which has the newest last; never `own`, which was just written.
+/// The backups to delete so that `keep` scheduled ones stay of `names`, which has the newest last, and no interim one that is
+/// outdated; never `own`, which was just written.
 pub fn surplus<'a>(names: &'a [Name], keep: usize, own: &Name) -> impl Iterator<Item = &'a Name> {
-    let count = names.len().saturating_sub(keep);
-    names[..count].iter().filter(move |name| *name != own)
+    let scheduled = names.iter().filter(|it| !it.is_interim);
+    let count = scheduled.clone().count().saturating_sub(keep);
+    let outdated = names
+        .iter()
+        .filter(|it| it.is_interim && it.revision <= own.revision);
+    scheduled
+        .take(count)
+        .chain(outdated)
+        .filter(move |name| *name != own)
 }
 
 pub enum Destination {
@@ -202,6 +218,7 @@ mod tests {
             taken_at_ms,
             revision,
             cluster: Uuid::from_u128(cluster),
+            is_interim: false,
         }
     }
 
@@ -221,6 +238,17 @@ mod tests {
         ] {
             assert_eq!(Name::parse(other), None, "{other}");
         }
+    }
+
+    #[test]
+    fn an_interim_backup_replaces_only_interim_ones() {
+        let interim = |revision| Name {
+            is_interim: true,
+            ..name(7, revision, 0)
+        };
+        assert_eq!(Name::parse(&interim(3).to_string()), Some(interim(3)));
+        let names = [name(7, 1, 0), interim(2), interim(3)];
+        assert!(surplus(&names, 1, &names[2]).eq([&names[1]]));
     }
 
     /// The backups of cluster 7 in order, as revision and time.

@@ -5,6 +5,9 @@
 //! Every node lists the destination periodically for its metrics, but only the leader writes to it. Failures are
 //! retried, counted and reported, and never block the node.
 //!
+//! Between two of them, it takes an interim backup whenever a database has archived WAL, unless the destination is on its own
+//! disk. Files that are already there are not sent again.
+//!
 //! Because clocks can be wrong, backups are ordered by revision, both to find the newest and to choose which to
 //! delete. Timestamps come from the cluster clock. A node also waits at least one interval after its own last
 //! backup, and never deletes the backup that it has just taken.
@@ -129,19 +132,21 @@ impl Scheduled {
     }
 
     /// Takes a backup, stores it, and deletes those beyond the number to keep.
-    async fn take(&self) -> Result<Summary> {
+    async fn take(&self, is_interim: bool) -> Result<Summary> {
         let begun = Instant::now();
 
         self.state().running = true;
-        let stored = self.store().await;
+        let stored = self.store(is_interim).await;
         self.state().running = false;
         let (name, summary) = stored?;
-        self.state().took(name.clone(), begun);
+        if !is_interim {
+            self.state().took(name.clone(), begun);
+        }
         let names = self.look(name.cluster, true).await?;
         let old: Vec<_> = surplus(&names, self.keep, &name).cloned().collect();
         for old in &old {
             self.asked(self.destination.delete(&old.to_string())).await?;
-            self.state().kept -= 1;
+            self.state().kept -= usize::from(!old.is_interim);
         }
         let kept: Vec<_> = names.into_iter().filter(|name| !old.contains(name)).collect();
         self.sweep_files(name.cluster, &kept, &old).await?;
@@ -149,13 +154,14 @@ impl Scheduled {
         Ok(summary)
     }
 
-    async fn store(&self) -> Result<(Name, Summary)> {
+    async fn store(&self, is_interim: bool) -> Result<(Name, Summary)> {
         let timeout_ms = PIECE_TIMEOUT.as_millis() as u64;
         let mut backup = self.backups.take(Freshness::Linearizable, timeout_ms).await?;
         let name = Name {
             taken_at_ms: backup.header.taken_at_ms,
             revision: backup.header.revision,
             cluster: backup.header.cluster_id,
+            is_interim,
         };
         let begun = self.destination.begin(&name, backup.header.node);
         let mut upload = self.asked(begun).await?;

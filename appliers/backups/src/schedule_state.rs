@@ -13,6 +13,8 @@ use tokio::time::Instant;
 pub struct ScheduleState {
     /// The newest backup of this cluster at the destination.
     newest: Option<ListedBackup>,
+    /// The revision of the newest backup of either kind.
+    pub revision: u64,
     /// When this node began its last backup.
     own: Option<Instant>,
     /// When this node began to run the schedule.
@@ -45,6 +47,7 @@ impl ScheduleState {
     pub fn new(since: Instant) -> ScheduleState {
         ScheduleState {
             newest: None,
+            revision: 0,
             own: None,
             since,
             kept: 0,
@@ -60,6 +63,8 @@ impl ScheduleState {
 
     /// Records the backups at the destination, the newest last.
     pub fn see(&mut self, names: &[Name], at: Instant) {
+        self.revision = names.last().map_or(0, |it| it.revision);
+        let names = Vec::from_iter(names.iter().filter(|it| !it.is_interim).cloned());
         self.kept = names.len();
         self.unseen = None;
         let known = self.newest.take();
@@ -139,6 +144,7 @@ mod tests {
             revision,
             taken_at_ms,
             cluster: Uuid::from_u128(7),
+            is_interim: false,
         }
     }
 

@@ -2,12 +2,17 @@
 
 use crate::{Scheduled, apps};
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
+use onward_node::flush_archives;
+use onward_statemachine::deployments::data;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// The interval between routine listings of the destination.
 const LOOK: Duration = Duration::from_secs(60);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The minimum pause before an interim backup. After a backup that took longer, the pause is as long as that, up to twice this.
+const INTERIM_PAUSE: Duration = Duration::from_secs(20);
 
 /// Keeps to a schedule: lists its destination, and on the leader takes the backups that are due.
 pub(crate) struct Scheduler {
@@ -19,6 +24,7 @@ pub(crate) struct Scheduler {
     has_closed: bool,
     list_at: Instant,
     retry_at: Instant,
+    interim_at: Instant,
 }
 
 impl Scheduler {
@@ -30,11 +36,47 @@ impl Scheduler {
             has_closed: false,
             list_at: Instant::now(),
             retry_at: Instant::now(),
+            interim_at: Instant::now(),
         }
     }
 
     fn is_due(&self) -> bool {
         self.has_listed && Instant::now() >= self.retry_at && self.schedule.due()
+    }
+
+    /// Takes an interim backup if the destination lacks archived WAL or a base.
+    async fn send_wal(&mut self, pass: &Pass) {
+        let (is_local, revision) = {
+            let state = self.schedule.state();
+            (state.is_local, state.revision)
+        };
+        if self.has_listed
+            && !is_local
+            && Instant::now() >= self.interim_at.max(self.retry_at)
+            && pass
+                .read(data::archiving)
+                .iter()
+                .any(|(_, changed)| changed.0 > revision)
+        {
+            self.take(pass, true).await;
+        }
+    }
+
+    async fn take(&mut self, pass: &Pass, is_interim: bool) {
+        let (schedule, begun) = (&self.schedule, Instant::now());
+        match schedule.take(is_interim).await {
+            Ok(_) if is_interim => {}
+            Ok(summary) => {
+                let (revision, bytes) = (summary.header.revision, summary.bytes);
+                tracing::info!(revision, bytes, destination = %schedule.destination, "scheduled backup completed");
+            }
+            Err(error) => {
+                self.retry_at = Instant::now() + schedule.retry();
+                let text = schedule.failed(pass, &error, true);
+                schedule.state().untaken = Some(text);
+            }
+        }
+        self.interim_at = Instant::now() + begun.elapsed().clamp(INTERIM_PAUSE, 2 * INTERIM_PAUSE);
     }
 
     async fn list(&mut self, pass: &Pass) {
@@ -76,25 +118,20 @@ impl Applier for Scheduler {
         }
         if self.is_due() {
             pass.set_state("waiting for app data backups");
-            apps::back_up(pass, self.schedule.interval).await;
+            let requested = apps::request(pass, self.schedule.interval).await;
+            while requested.is_pending(pass) {
+                self.send_wal(pass).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            flush_archives(&*pass.context.proposer, &*pass.context.reader).await;
             // That can take minutes, in which another leader may have taken this backup.
             self.list(pass).await;
         }
         if self.is_due() {
-            let schedule = &self.schedule;
             pass.set_state("taking a backup");
-            match schedule.take().await {
-                Ok(summary) => {
-                    let (revision, bytes) = (summary.header.revision, summary.bytes);
-                    tracing::info!(revision, bytes, destination = %schedule.destination, "scheduled backup completed");
-                }
-                Err(error) => {
-                    self.retry_at = Instant::now() + schedule.retry();
-                    let text = schedule.failed(pass, &error, true);
-                    schedule.state().untaken = Some(text);
-                }
-            }
+            self.take(pass, false).await;
         }
+        self.send_wal(pass).await;
         Ok(Next::new("waiting for the next scheduled backup"))
     }
 
@@ -135,6 +172,7 @@ mod tests {
                 cluster,
                 revision,
                 taken_at_ms: 0,
+                is_interim: false,
             };
             let digest = revision.to_string().repeat(64);
             std::fs::write(directory.join(format!("{name}.list")), format!("{digest} 0\n")).unwrap();

@@ -86,9 +86,11 @@ in_scratch() (exec_in_scratch "$@")
 start_scratch() {
     # Onward does not mistake the files in `.cache` for a database that an app has misplaced.
     parent=${TMPDIR:-/tmp}/.cache
-    (umask 066 && mkdir -p "$parent") && exec 7>"$parent/$1.lock" && flock -w 60 7 || return
+    (umask 066 && mkdir -p "$parent") && exec 7>"$parent/$1.lock" || return
+    flock -w 60 7 || skip "another scratch server is still running"
     scratch=$parent/$1 scratch_name=$2
     rm -rf "$scratch" && mkdir -p "$scratch/backup" && mv "$work/dump" "$scratch/backup/dump" || return
+    [ ! -d "$work/replay" ] || mv "$work/replay" "$scratch/backup" || return
     if is_physical "$scratch/backup/dump"; then
         started=$(date +%s)
         in_scratch unpack >&2 || return
@@ -125,15 +127,32 @@ skip() {
     exit 69
 }
 
-# Verifies $work/dump, whose data takes about $1 KiB. The hook's `describe` queries the database as the app's user.
-verify_in_scratch() {
-    has_space $((2 * $1)) || fail "not enough disk space to test the backup: it requires $(($1 / 512 + 1024)) MiB"
+# Skips the verification unless a scratch server for $1 KiB of data fits.
+require_resources() {
+    has_space $((2 * $1)) || skip "not enough disk space to test the backup: it requires $(($1 / 512 + 1024)) MiB"
     has_memory 163840 || skip "not enough free memory for a scratch server (160 MiB)"
-    method=dump
-    if is_physical "$work/dump"; then method='physical backup'; fi
-    start_scratch verify "$ADDON_NAME" || fail "the $method does not restore"
+}
+
+# A server that has filled the disk may have been unable to log that.
+skip_if_full() { has_space -1000000 || skip "the disk became full during the test"; }
+
+# Queries the scratch server as the app's user, with the hook's `describe`, and sets $contents.
+read_scratch() {
     in_scratch dump >/dev/null || fail "the restored data cannot be read"
     contents=$(in_scratch describe) || fail "the app's user cannot query the restored data"
+}
+
+# Verifies $work/dump, whose data takes about $1 KiB.
+verify_in_scratch() {
+    require_resources "$1"
+    method=dump
+    if is_physical "$work/dump"; then method='physical backup'; fi
+    start_scratch verify "$ADDON_NAME" || {
+        [ $? != 69 ] || exit 69
+        skip_if_full
+        fail "the $method does not restore"
+    }
+    read_scratch
     report "$method" "$contents"
 }
 

@@ -19,23 +19,14 @@ prepare_archive() {
     chown "$(stat -c %u:%g .)" ../wal
     $unprivileged tee archive >/dev/null <<'SCRIPT'
 set -e
-# Spools WAL file $1. The other arguments give it the time up to which the archive is then complete.
-spool() {
-    name=$1 to=../../wal/$1
-    shift
-    gzip -4n <"pg_wal/$name" >"$to.part"
-    touch "$@" "$to.part"
-    sync "$to.part"
-    mv "$to.part" "$to.gz"
-}
-case $1 in
-*.history)
-    # A standby was promoted, and the former primary may not have archived its last files.
-    for file in $(ls pg_wal/archive_status | sed -n 's/^\([0-9A-F]*\)\.done$/\1/p' | tail -n 12) "$1"; do spool "$file" -d @0; done
-    ;;
-*.*) ;;
-*) spool "$1" -r "pg_wal/$1" ;;
-esac
+# Onward reads timeline histories, and the files that a former primary has not archived, from the server's own directory.
+case $1 in *.*) exit ;; esac
+to=../../wal/$1
+gzip -4n <"pg_wal/$1" >"$to.part"
+# The archive is complete up to the time of the file.
+touch -r "pg_wal/$1" "$to.part"
+sync "$to.part"
+mv "$to.part" "$to.gz"
 sync ../../wal
 SCRIPT
 }
@@ -92,6 +83,8 @@ copy_data() {
 # Loads the unlogged tables as the app. No trigger, check or policy may change their rows, and only the catalog can turn all of
 # those off. The server has no clients yet, and its directory is discarded if this fails.
 finish_restore() {
+    rm -rf "$DATA_DIR/backup/replay"
+    [ ! -e "$state/recovered" ] || { cat "$state/recovered" >&2 && rm "$state/recovered"; }
     [ -e "$state/unlogged.dump" ] || return 0
     connect_as_admin
     export PGDATABASE="$ADDON_NAME"
@@ -112,7 +105,9 @@ extract_data() {
     # Recovery would link to the directories of the live server.
     [ ! -s "$2/tablespace_map" ] || fail "cannot restore a physical backup that has tablespaces"
     cp "$1/../onward-physical-postgres" "$state/source-name"
-    [ ! -d "$DATA_DIR/backup/replay" ] || mv "$DATA_DIR/backup/replay" "$state"
+    # The WAL stays beside its backup until the restore has ended, so that a copy of both has the same data.
+    rm -rf "$state/replay"
+    [ ! -d "$DATA_DIR/backup/replay" ] || ln -s ../backup/replay "$state/replay"
     # WAL does not advance these rows, so a recovery leaves unlogged tables empty, as a crash does.
     [ ! -e "$1/unlogged.dump" ] || [ -d "$state/replay" ] || mv "$1/unlogged.dump" "$state"
     use_server_programs "$(cat "$2/PG_VERSION")"
@@ -129,23 +124,33 @@ standalone() {
 
 replay_wal() {
     $unprivileged touch data/recovery.signal
+    timeline=current
+    [ ! -e "replay/$(printf %.8s "$last").history.gz" ] || timeline=$((0x$(printf %.8s "$last")))
     # PostgreSQL takes any status up to 125 for the end of the archive.
-    standalone -c recovery_target_timeline=latest -c recovery_target_action=promote "$@" \
+    standalone -c recovery_target_timeline=$timeline -c recovery_target_action=promote "$@" \
         -c restore_command='[ -e ../replay/%f.gz ] && { gzip -dc ../replay/%f.gz >%p && echo %f >>../replayed || exit 200; }' </dev/null
 }
 
 recover() {
     first=$(sed -n 's/^START WAL LOCATION.*file \(.*\))/\1/p' data/backup_label)
-    last=$(find replay -name '*.gz' ! -name '*.history.gz' | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
+    last=$(find replay/ -name '*.gz' ! -name '*.history.gz' | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
     if [ -s replay/target ]; then
         time=$(cat replay/target)
-        ! replay_wal -c recovery_target_time="$(date -u -d "@${time%.*}" '+%F %T').${time#*.}+00" || return 0
+        ! replay_wal -c recovery_target_time="$(date -u -d "@${time%.*}" '+%F %T').${time#*.}+00" || { note_end && return; }
         # That is also the result if nothing was committed between the target and the end of the log.
         grep -q 'recovery ended before configured recovery target' restore.log || fail "$(tail -n 5 restore.log)"
     fi
     replay_wal || fail "$(tail -n 5 restore.log)"
     printf '%s\n' "$last" "$first" | LC_ALL=C sort -c 2>/dev/null || grep -qsx "$last" replayed ||
         fail "the archived log has a gap; recover to an earlier time ($(grep -o 'last completed transaction.*' restore.log))"
+    note_end
+}
+
+# Keeps what the server has logged about the end of the replay.
+note_end() {
+    position=$(sed -n 's/.*redo done at \([0-9A-F]*.[0-9A-F]*\).*/\1/p' restore.log | tail -n 1)
+    commit=$(sed -n 's/.*last completed transaction was at log time //p' restore.log | tail -n 1)
+    echo "the WAL was replayed to position ${position:-unknown}${commit:+, and its last commit was at $commit}" >recovered
 }
 
 # Completes the data that `extract_data` has created. It may be that of another add-on.
@@ -159,4 +164,59 @@ adopt_backup() {
         [ "$source_name" = "$ADDON_NAME" ] || for kind in DATABASE ROLE; do echo "ALTER $kind \"$source_name\" RENAME TO \"$ADDON_NAME\";"; done
     } | standalone || fail "$(tail -n 5 restore.log)"
     rm -rf source-name replay replayed restore.log
+}
+
+# Restores a backup, replays its WAL, and checks the result. Standard input has $1 bytes of tar archives with WAL files, and
+# then the backup.
+verify_wal() {
+    create_work_directory
+    size=$(size_of "$state/data")
+    require_resources $((size + $1 / 1024))
+    mkdir "$work/replay"
+    [ "$1" = 0 ] || head -c "$1" | tar -xi --no-same-owner -C "$work/replay" || { skip_if_full && skip "cannot unpack the WAL"; }
+    count=$(find "$work/replay" -name '*.gz' ! -name '*.history.gz' | wc -l)
+    receive_dump
+    ln "$work/dump" "$work/base"
+    ADDON_VERSION=$(cat "$state/data/PG_VERSION")
+    export ADDON_VERSION
+    problem=
+    if start_scratch verify "$ADDON_NAME" 2>"$work/errors"; then
+        read_scratch
+        in_scratch check-indexes || exit
+    else
+        skip_if_full
+        problem=$(tail -n 10 "$work/errors")
+        last=$(grep -sv history "$scratch/postgres/replayed" | tail -n 1)
+    fi
+    # The backup alone shows whether the WAL is at fault. A replay also leaves out the rows of unlogged tables.
+    if [ -n "$problem" ] || tar -tf "$work/base" files/unlogged.dump >/dev/null 2>&1; then
+        stop_scratch
+        mv "$work/base" "$work/dump"
+        verify_in_scratch "$size" >/dev/null
+    fi
+    if [ -n "$problem" ]; then
+        echo "$last"
+        printf 'the replay stopped%s: %s\n' "${last:+ in or after WAL file $last}" "$problem" >&2
+        exit 66
+    fi
+    echo "$(report 'physical backup' "$contents"); WAL files replayed: $count"
+}
+
+# Compares the app's B-tree indexes with their tables, for up to ten minutes. Running out of time is no evidence of corruption.
+check_indexes() {
+    connect_as_admin
+    has_extension amcheck || return 0
+    errors=$(sql --dbname="$ADDON_NAME" --set VERBOSITY=verbose --file=- 2>&1 <<'SQL'
+SET statement_timeout = '10min';
+CREATE EXTENSION IF NOT EXISTS amcheck;
+SELECT extnamespace::regnamespace AS amcheck FROM pg_extension WHERE extname = 'amcheck' \gset
+SELECT :amcheck.bt_index_check(oid, true) FROM (
+    SELECT c.oid FROM pg_class c JOIN pg_index ON indexrelid = c.oid JOIN pg_am ON pg_am.oid = relam
+    WHERE amname = 'btree' AND relkind = 'i' AND relpersistence = 'p' AND indisvalid AND c.oid >= 16384 ORDER BY random()
+) AS indexes;
+SQL
+    ) && return
+    case $errors in *ERROR:\ \ XX00[12]:*) ;; *) return 0 ;; esac
+    printf '%s\n' "$errors" | sed -n 's/.*ERROR:  XX00.: //p' >&2
+    exit 67
 }

@@ -56,6 +56,8 @@ pub(crate) struct App {
     pub(crate) data: Option<Data>,
     pub(crate) backups: Backups,
     pub(crate) directories: data::Directories,
+    /// Whether its WAL archive needs a new base to stay within its budget.
+    pub(crate) needs_base: bool,
     /// Whether it is the client of an external database, and so has no data of its own.
     pub(crate) is_external: bool,
     /// Whether the node of a restore or a move could not replay its WAL, or not start the app afterwards.
@@ -302,6 +304,9 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
 
         ..App::default()
     };
+    if app.addon.is_some() {
+        app.needs_base = data::needs_base(&data::archive(view, name)?, &app.directories, &app.backups);
+    }
     read_instances(view, name, &serving, old, &mut app)?;
     if let Some(number) = serving.rollout
         && let Some(rollout) = instances::rollout(view, name, number)?

@@ -8,9 +8,10 @@ use futures::{StreamExt, stream};
 use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{FilesError, Freshness};
+use onward_statemachine::deployments::data::{self, DirectoryEvent};
 use onward_statemachine::files::{self, Digest, Total, bucket};
 use onward_statemachine::{Cursor, Event, Revision, standby};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -36,6 +37,8 @@ pub struct Replication {
     retry_at: Instant,
     check_at: Instant,
     remove_at: Instant,
+    /// The batches of WAL that are too new for the periodic removal, and since when they have been here and held.
+    recent_wal: BTreeMap<Digest, std::time::Instant>,
 }
 
 impl Replication {
@@ -47,6 +50,7 @@ impl Replication {
             retry_at: Instant::now(),
             check_at: Instant::now(),
             remove_at: Instant::now(),
+            recent_wal: BTreeMap::new(),
         }
     }
 
@@ -68,6 +72,28 @@ impl Replication {
         self.missing = failed.into_iter().flatten().collect();
         self.retry_at = Instant::now() + RETRY;
     }
+
+    /// A busy database can write many times its budget within [`GRACE`]. Content that was added again since stays.
+    async fn remove_expired_wal(&mut self) -> Result<(), FilesError> {
+        let content = &self.content;
+        let is_over = |digest: &Digest, at: &mut std::time::Instant| {
+            at.elapsed() > GRACE || !content.is_referred(*digest)
+        };
+        let unneeded = Vec::from_iter(self.recent_wal.extract_if(.., is_over));
+        for (digest, at) in unneeded
+            .into_iter()
+            .filter(|(digest, _)| !content.is_referred(*digest))
+        {
+            let store = Arc::clone(&content.store);
+            blocking(move || {
+                store
+                    .remove_older(digest, at.elapsed())
+                    .map_err(|error| failed(&error))
+            })
+            .await?;
+        }
+        Ok(())
+    }
 }
 
 impl Applier for Replication {
@@ -78,11 +104,14 @@ impl Applier for Replication {
     const INTERVAL: Duration = RETRY;
 
     async fn run_once(&mut self, pass: &Pass) -> Result<Next, PassError> {
-        let mut candidates = BTreeSet::new();
+        let (mut candidates, mut wal) = (BTreeSet::new(), Vec::new());
         let (is_logged, has_changed) = pass.read(|view| {
             let Total { changed, .. } = files::total(view)?;
             let has_changed = changed > self.cursor.applied;
-            let visit = |event: &Event| candidates.extend(content_of(event));
+            let visit = |event: &Event| {
+                candidates.extend(content_of(event));
+                wal.extend(wal_of(event));
+            };
             Ok((self.cursor.advance(view, Some(changed), visit)?, has_changed))
         });
         let now = Instant::now();
@@ -94,6 +123,11 @@ impl Applier for Replication {
             let content = Arc::clone(&self.content);
             let missing = blocking(move || Ok(missing_of(&content, candidates))).await?;
             self.fetch(pass, missing).await;
+        }
+        self.recent_wal
+            .extend(wal.into_iter().map(|it| (it, std::time::Instant::now())));
+        if has_changed && let Err(error) = self.remove_expired_wal().await {
+            pass.failed(format_args!("cannot remove expired WAL: {error}"));
         }
         if self.content.missing.load(Relaxed) == 0 {
             self.content.complete_at.store(pass.status.applied.0, Relaxed);
@@ -119,6 +153,16 @@ fn content_of(event: &Event) -> Option<Digest> {
             | files::Event::Held { digest, .. }
             | files::Event::BucketChanged { digest, .. },
         ) => Some(*digest),
+        _ => None,
+    }
+}
+
+fn wal_of(event: &Event) -> Option<Digest> {
+    match event {
+        Event::AppData(data::Event::Directories {
+            event: DirectoryEvent::WalArchived(batch),
+            ..
+        }) => Some(batch.digest),
         _ => None,
     }
 }

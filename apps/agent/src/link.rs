@@ -6,7 +6,7 @@ use onward_node::{BoxFuture, Unsealed};
 use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
+use onward_statemachine::deployments::data::{ArchiveEnd, NodeRecord, TaskFiles};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeMap;
@@ -72,6 +72,10 @@ impl Link for Connection {
 
     fn task_files(&self, app: Name) -> Call<'_, TaskFiles> {
         Box::pin(self.read(Request::TaskFiles(app)))
+    }
+
+    fn archive_end(&self, app: Name) -> Call<'_, Option<ArchiveEnd>> {
+        Box::pin(self.read(Request::ArchiveEnd(app)))
     }
 
     fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {

@@ -5,7 +5,7 @@ use onward_node::{BoxFuture, CallError, Unsealed};
 use onward_runner_builds::NeededBuilds;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
+use onward_statemachine::deployments::data::{ArchiveEnd, NodeRecord, TaskFiles};
 use onward_statemachine::deployments::jobs;
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
@@ -71,6 +71,9 @@ pub trait Link: Send + Sync + 'static {
 
     /// As [`teams::claim`](onward_statemachine::teams::claim). Linearizable. From feature level 13 on.
     fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>>;
+
+    /// As [`archive_end`](onward_statemachine::deployments::data::archive_end). Linearizable. From feature level 13 on.
+    fn archive_end(&self, app: Name) -> Call<'_, Option<ArchiveEnd>>;
 }
 
 /// What the servers know about an instance that a node has found on its machine.

@@ -3,7 +3,7 @@
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{Detection, Findings, Name, SourceId};
-use onward_statemachine::deployments::data::{Identity, Layout, Observation, WalBatch};
+use onward_statemachine::deployments::data::{Identity, Layout, Observation, Segment, WalBatch};
 use onward_statemachine::deployments::instances::{LaunchResult, Progress, RolloutNumber, Step};
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::deployments::{builds, jobs, releases};
@@ -168,6 +168,23 @@ pub enum Report {
     Note {
         id: InstanceId,
         text: String,
+    },
+    /// As [`Report::WalArchived`], with the files of the batch. From feature level 13 on.
+    SegmentsArchived {
+        app: Name,
+        directory: Identity,
+        batch: WalBatch,
+        segments: Vec<Segment>,
+        size: u64,
+    },
+    /// A database lacks writes that it has archived. From feature level 13 on.
+    BehindArchive {
+        app: Name,
+    },
+    /// What the hook of a restored add-on has printed. From feature level 13 on.
+    Replayed {
+        app: Name,
+        notes: String,
     },
 }
 

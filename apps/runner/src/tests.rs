@@ -21,7 +21,7 @@ use onward_runner_host::processes;
 use onward_runner_host::team_users::TeamUsers;
 use onward_runner_host::user::Users;
 use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
-use onward_statemachine::deployments::data::{NodeRecord, TaskFiles};
+use onward_statemachine::deployments::data::{ArchiveEnd, NodeRecord, TaskFiles};
 use onward_statemachine::deployments::instances::{
     Instance, Kind, Ordinal, Progress, Rollout, RolloutNumber, State, Step,
 };
@@ -202,6 +202,9 @@ impl Link for Host {
         unavailable()
     }
     fn task_files(&self, _: Name) -> Call<'_, TaskFiles> {
+        unavailable()
+    }
+    fn archive_end(&self, _: Name) -> Call<'_, Option<ArchiveEnd>> {
         unavailable()
     }
     fn name_claim(&self, _: Name) -> Call<'_, Option<Revision>> {

@@ -55,6 +55,9 @@ struct Done {
     /// The apps whose data is not in the backup.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     apps_without_backup: Vec<String>,
+    /// The apps whose databases could not archive their latest writes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    apps_with_unarchived_writes: Vec<String>,
     took_ms: u64,
 }
 
@@ -88,6 +91,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
         }
         let files = download.files().count() as u64;
         let apps = download.apps_without_backup();
+        warn_of_unarchived_writes(session, &download);
         let summary = download.finish()?;
         warn_of_app_data(session, &apps).await;
         session
@@ -118,6 +122,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     }
     let files: Vec<_> = download.files().collect();
     let apps_without_backup = download.apps_without_backup();
+    let apps_with_unarchived_writes = warn_of_unarchived_writes(session, &download);
     let summary = download.finish()?;
     // Store the files first, so that a backup under its final name is complete.
     let missing_files = files::store(session, &arguments, &summary.header, &files).await?;
@@ -128,6 +133,7 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
     let done = Done {
         missing_files,
         apps_without_backup,
+        apps_with_unarchived_writes,
         ..done(&arguments.file, summary, stored, begun.elapsed())
     };
     session.output.show(&done, |done| {
@@ -141,6 +147,17 @@ pub(crate) async fn run(session: &mut Session<'_>, arguments: Backup) -> Result 
             .field("files copied", done.files)
             .field("taken from", format!("node {}", done.node))
     })
+}
+
+fn warn_of_unarchived_writes(session: &mut Session<'_>, download: &Download) -> Vec<String> {
+    let apps = download.apps_with_unarchived_writes();
+    for app in &apps {
+        session.output.message(&format!(
+            "warning: this backup may lack the latest writes of the database of app `{app}`, which could not archive its WAL; \
+             see `onward alarm list`"
+        ));
+    }
+    apps
 }
 
 async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
@@ -158,6 +175,14 @@ async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
             };
             let age = age(found.made_at, session.now);
             note += &format!("\n  {name}: backup {}, taken {age} ago", found.backup);
+            if session
+                .client
+                .app_backups(name)
+                .await
+                .is_ok_and(|it| !it.value.recoverable.is_empty())
+            {
+                note += ", and the archived WAL since";
+            }
         }
         if dated.len() > APPS_NAMED_MAX {
             note += &format!("\n  and {} more", dated.len() - APPS_NAMED_MAX);
@@ -242,6 +267,7 @@ fn done(file: &Path, summary: Summary, files: usize, took: Duration) -> Done {
         files,
         missing_files: Vec::new(),
         apps_without_backup: Vec::new(),
+        apps_with_unarchived_writes: Vec::new(),
         took_ms: took.as_millis() as u64,
     }
 }

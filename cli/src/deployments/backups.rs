@@ -129,6 +129,17 @@ pub(super) async fn list(session: &mut Session<'_>, Which { app }: Which) -> Res
             describe_period(period)
         ));
     }
+    if let Some(archived) = found.value.archive_size {
+        let budget = found
+            .value
+            .archive_budget
+            .map(|it| format!(" of its budget of {}", size(it)));
+        session.output.message(&format!(
+            "{app}: the archived WAL takes {}{}",
+            size(archived),
+            budget.unwrap_or_default()
+        ));
+    }
     let total: u64 = found.value.backups.iter().map(|it| it.size).sum();
     if let Some(stored) = found.value.stored_size.filter(|stored| *stored < total) {
         session.output.message(&format!(
@@ -188,10 +199,11 @@ pub(super) fn describe_period(period: &app_data::RecoverablePeriod) -> String {
 }
 
 fn not_verified(app: &str, number: u64, result: &app_data::Verification) -> String {
-    let verdict = if result.outcome == "failed" {
-        "failed its verification"
-    } else {
-        "cannot be verified"
+    let verdict = match result.outcome.as_str() {
+        "failed" => "failed its verification",
+        "corrupt" => "restores, but its data is corrupt, and so may be the live database",
+        "replay_stopped" => "restores, but not all of its WAL replays",
+        _ => "cannot be verified",
     };
     format!(
         "backup {number} of app `{app}` {verdict}: {}",
@@ -541,6 +553,12 @@ pub(super) async fn arrive(session: &mut Session<'_>, app: &str, requested: &Sta
         let mut text = format!("{app}: data is now in {} on node {}", data.path, data.node);
         if let Some(time) = backups.recovered_to {
             text += &format!("\nthe database is as of {}; any unlogged tables are empty", exact(time));
+        }
+        if let Some(details) = &backups.recovery_details {
+            text += &format!("\n{}", printable(details.trim()));
+        }
+        if let Some(time) = backups.unrecovered_until {
+            text += &format!("\nwarning: the writes from then until {} are missing, because the WAL archive has a gap", exact(time));
         }
         if backups.awaits_start {
             text += &format!(

@@ -75,7 +75,7 @@ struct Options {
 const EXAMPLES: &str = "Examples:
   make simulate SEED=1 COUNT=1000
   make simulate REPLAY=jepsen/apps/regressions/job-during-a-backup.txt TRACE=1
-  scripts/simulate --count 500 --include archive-gap";
+  scripts/simulate --count 500 --include reverted-node";
 
 fn main() -> anyhow::Result<ExitCode> {
     let options = Options::parse();

@@ -14,6 +14,7 @@ mod table {
     pub(super) const PRIVATE_PORTS: u8 = 0x4e;
     pub(super) const APP_BACKUPS: u8 = 0x4f;
     pub(super) const FILE_CONTENT: u8 = 0x61;
+    pub(super) const WAL_FLUSHES: u8 = 0xd7;
 }
 
 /// The first byte of a value, which is the version of its encoding.
@@ -27,6 +28,7 @@ pub struct Contents {
     apps_with_data: BTreeSet<String>,
     apps_with_backup: BTreeSet<String>,
     ports: BTreeSet<String>,
+    unflushed: Vec<String>,
 }
 
 impl Contents {
@@ -40,6 +42,7 @@ impl Contents {
             }
             [table::APPS, name @ ..] => self.apps.extend(app_name(name)),
             [table::APP_DATA, name @ ..] => self.apps_with_data.extend(app_name(name)),
+            [table::WAL_FLUSHES, name @ ..] => self.unflushed.extend(app_name(name)),
             [table::PRIVATE_PORTS, name @ ..] => self.ports.extend(app_name(name)),
             // The value starts with the number of retained backups.
             [table::APP_BACKUPS, name @ ..] if first_number(value).is_some_and(|count| count > 0) => {
@@ -54,6 +57,11 @@ impl Contents {
         self.files
             .iter()
             .map(|(digest, size)| (digest.to_string(), *size))
+    }
+
+    /// The apps whose databases could not archive their latest writes for this backup.
+    pub fn apps_with_unarchived_writes(&self) -> Vec<String> {
+        self.unflushed.clone()
     }
 
     /// The apps that have data but no backup of it. Data that a deleted app left behind does not count.

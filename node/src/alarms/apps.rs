@@ -6,7 +6,7 @@ use super::alarms;
 use super::description::{Description, about, about_site};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::{Name, Route};
-use onward_statemachine::deployments::data::{Absence, Problem};
+use onward_statemachine::deployments::data::{Absence, GapCause, Problem};
 
 alarms! {
     AppAlarm as App;
@@ -277,6 +277,52 @@ alarms! {
         about(App, app, format!("the database of app `{app}` cannot be recovered to a time, because its backups are dumps"))
             .command(": free disk space or remove its tablespaces, and run ", format!("app backup {app}"))
             .fix("back_up", "Back up now")
+    }
+
+    /// A database's WAL archive has a gap, and no backup has begun a new recoverable period yet.
+    ArchiveInterrupted { app: Name, cause: GapCause, after: String }
+    ("wal_gap", "apps", Critical, "addon-backups.md#gaps-in-the-archive") {
+        about(App, app, format!("the database of app `{app}` cannot be recovered to any time after {after}, because {cause}"))
+            .command(": a backup starts a new period; see ", format!("app backups {app}"))
+            .fix("back_up", "Back up now")
+    }
+
+    /// A database's WAL archive has a gap between two recoverable periods.
+    ArchiveGap { app: Name, cause: GapCause, after: String, before: String }
+    ("wal_gap", "apps", Warning, "addon-backups.md#gaps-in-the-archive") {
+        about(App, app, format!(
+            "the database of app `{app}` cannot be recovered to a time between {after} and {before}, because {cause}"
+        ))
+        .command("; later times are recoverable, so run ", format!("app data acknowledge {app}"))
+    }
+
+    /// A database does not start, because its data directory is older than its WAL archive.
+    BehindArchive { app: Name, owner: Name, addon: String }
+    ("behind_archive", "apps", Critical, "addon-backups.md#a-database-behind-its-archive") {
+        about(App, app, format!(
+            "add-on `{addon}` of app `{owner}` does not start, because its data lacks writes that it has archived; its node \
+             may have been reverted to a snapshot"
+        ))
+        .command(": to recover them, run ", format!("addon restore {owner} {addon} --to latest"))
+    }
+
+    /// A WAL archive from before budgets has outgrown the default budget.
+    ArchiveOverBudget { app: Name, owner: Name, addon: String, size_mib: u64, budget_mib: u64 }
+    ("wal_budget", "apps", Warning, "addon-backups.md#limit-the-archive") {
+        about(App, app, format!(
+            "the WAL archive of add-on `{addon}` of app `{owner}` takes {size_mib} MiB on each server, and has no limit"
+        ))
+        .command(": run ", format!("addon set {owner} {addon} --archive-budget {budget_mib}M"))
+    }
+
+    /// A WAL archive covers less than its recovery period, to stay within its budget.
+    ArchiveShortened { app: Name, owner: Name, addon: String, budget_mib: u64 }
+    ("wal_budget", "apps", Warning, "addon-backups.md#limit-the-archive") {
+        about(App, app, format!(
+            "the WAL archive of add-on `{addon}` of app `{owner}` has reached its budget of {budget_mib} MiB, so its oldest \
+             times are no longer recoverable"
+        ))
+        .command(": if the servers have the space, run ", format!("addon set {owner} {addon} --archive-budget {}M", budget_mib * 2))
     }
 
     /// Creating, repairing or removing an add-on failed.

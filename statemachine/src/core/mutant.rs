@@ -65,8 +65,8 @@ pub enum Mutant {
     RevertDeletesData,
     /// A failover does not record which writes it has left behind.
     FailoverWithoutAlarm,
-    /// A node deletes WAL files although their report has failed.
-    WalDeletedUnreported,
+    /// WAL extends a recoverable period although it does not continue it.
+    GapIgnored,
     /// A recovery lacks the batch of WAL that has its target.
     ReplayEndsEarly,
     /// WAL expires although an older backup still needs it.
@@ -112,7 +112,7 @@ impl Mutant {
         Mutant::DirectoryUnverified,
         Mutant::RevertDeletesData,
         Mutant::FailoverWithoutAlarm,
-        Mutant::WalDeletedUnreported,
+        Mutant::GapIgnored,
         Mutant::ReplayEndsEarly,
         Mutant::WalExpiresEarly,
         Mutant::DumpNotLoaded,
@@ -152,7 +152,7 @@ impl Mutant {
             Mutant::DirectoryUnverified => "directory-unverified",
             Mutant::RevertDeletesData => "revert-deletes-data",
             Mutant::FailoverWithoutAlarm => "failover-without-alarm",
-            Mutant::WalDeletedUnreported => "wal-deleted-unreported",
+            Mutant::GapIgnored => "gap-ignored",
             Mutant::ReplayEndsEarly => "replay-ends-early",
             Mutant::WalExpiresEarly => "wal-expires-early",
             Mutant::DumpNotLoaded => "dump-not-loaded",

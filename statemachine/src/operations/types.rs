@@ -92,6 +92,10 @@ fn not_verified(outcome: data::VerifyOutcome, output: &str) -> String {
         data::VerifyOutcome::Interrupted => "the verification was interrupted".to_owned(),
         data::VerifyOutcome::Unsupported => "the add-on's hook cannot verify backups".to_owned(),
         data::VerifyOutcome::Skipped => format!("the backup cannot be verified: {output}"),
+        data::VerifyOutcome::Corrupt => format!("the backup restores, but its data is corrupt: {output}"),
+        data::VerifyOutcome::ReplayStopped => {
+            format!("the backup restores, but its WAL does not replay: {output}")
+        }
         data::VerifyOutcome::Failed | data::VerifyOutcome::Verified => {
             format!("the backup does not restore: {output}")
         }

@@ -1,6 +1,10 @@
 //! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
 
 mod built_in;
+mod mariadb;
+mod mongodb_and_redis;
+mod postgres_data;
+mod postgres_wal;
 mod servers;
 
 use crate::support::{eventually, free_ports};

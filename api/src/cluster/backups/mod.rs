@@ -18,7 +18,7 @@ use bytes::Bytes;
 use futures::stream;
 use http::{HeaderValue, header};
 use onward_node::alarms::ServerAlarm;
-use onward_node::{BackupPieces, Metric, Reading, Role, ScheduleStatus};
+use onward_node::{BackupPieces, Freshness, Metric, Reading, Role, ScheduleStatus, flush_archives};
 use onward_statemachine::NodeId;
 use onward_statemachine::access::Action;
 use onward_statemachine::recovery;
@@ -154,11 +154,11 @@ pub(crate) fn metrics(app: &App) -> Vec<Metric> {
 }
 
 async fn backup(app: App, Params(Now { fresh }): Params<Now>) -> Answer {
-    let backup = app
-        .dependencies
-        .backups
-        .take(fresh.0.freshness(), TIMEOUT_MS)
-        .await?;
+    let (dependencies, freshness) = (&app.dependencies, fresh.0.freshness());
+    if freshness == Freshness::Linearizable {
+        flush_archives(&*dependencies.proposer, &*dependencies.reader).await;
+    }
+    let backup = dependencies.backups.take(freshness, TIMEOUT_MS).await?;
     let sending = Sending {
         pieces: backup.pieces,
         shutdown: app.dependencies.shutdown.clone(),

@@ -58,6 +58,8 @@ fn verification(result: &data::Verification) -> Verification {
     let outcome = match result.outcome {
         data::VerifyOutcome::Verified => "verified",
         data::VerifyOutcome::Failed => "failed",
+        data::VerifyOutcome::Corrupt => "corrupt",
+        data::VerifyOutcome::ReplayStopped => "replay_stopped",
         _ => "skipped",
     };
     Verification {
@@ -82,7 +84,13 @@ pub(super) fn recoverable(directories: &data::Directories) -> Vec<RecoverablePer
     directories.recoverable().into_iter().map(period).collect()
 }
 
-fn described(home: Option<&data::Data>, row: &data::Backups, directories: &data::Directories) -> Backups {
+fn described(
+    home: Option<&data::Data>,
+    row: &data::Backups,
+    directories: &data::Directories,
+    archive: &data::Archive,
+) -> Backups {
+    let recovery = directories.replay.as_ref().map(|_| &archive.recovery);
     let backup = |it: &data::Backup| Backup {
         backup: it.number,
         size: it.size,
@@ -114,8 +122,12 @@ fn described(home: Option<&data::Data>, row: &data::Backups, directories: &data:
         }),
         verifying: directories.verifying.map(|it| it.backup),
         recoverable: recoverable(directories),
-        default_time: directories.default_time(home).map(time),
+        default_time: archive.default_time(directories, home).map(time),
         recovered_to: directories.replay.as_ref().map(|it| time(it.until)),
+        recovery_details: recovery.map(|it| it.notes.clone()).filter(|it| !it.is_empty()),
+        unrecovered_until: recovery.and_then(|it| it.missing_until).map(time),
+        archive_size: (!directories.chains.is_empty()).then_some(archive.bytes),
+        archive_budget: archive.budget.filter(|_| !archive.is_unbounded),
         stored_size: None,
         operation: None,
         member_ahead: None,
@@ -178,9 +190,18 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     let found = app.read(read.fresh, |view| {
         let directories = data::directories(view, &name)?;
         let home = data::get(view, &name)?;
-        let mut backups = described(home.as_ref(), &data::backups(view, &name)?, &directories);
+        let mut backups = described(
+            home.as_ref(),
+            &data::backups(view, &name)?,
+            &directories,
+            &data::archive(view, &name)?,
+        );
         let files = data::with_sizes(view, data::backup_files(view, &name, |_| true)?)?;
-        backups.stored_size = files.iter().map(|(_, size)| *size).reduce(u64::saturating_add);
+        backups.stored_size = files
+            .iter()
+            .map(|(_, size)| *size)
+            .chain(backups.archive_size)
+            .reduce(u64::saturating_add);
         backups.operation = data::replacement(view, &name)?.map(|id| id.0);
         backups.member_ahead = data::member_ahead(view, &name)?.map(|member| member.0);
         if let Some(copy) = directories.undo_copy() {

@@ -70,6 +70,67 @@ pub(crate) fn critical(
     Ok(alarms)
 }
 
+/// The alarms about the WAL archive of a service app.
+pub(crate) fn archive(view: &dyn View, name: &Name, row: &Directories) -> Result<Vec<AppAlarm>, Fault> {
+    let mut alarms = Vec::new();
+    if row.chains.is_empty() {
+        return Ok(alarms);
+    }
+    let Some(addons::Id {
+        app: owner,
+        kind: addon,
+    }) = addons::served_by(view, name)?
+    else {
+        return Ok(alarms);
+    };
+    let archive = data::archive(view, name)?;
+    if let Some(gap) = archive.gap {
+        let (app, cause, after) = (name.clone(), gap.cause, moment(gap.after));
+        let mut bases = row.chains.iter().flat_map(|it| &it.bases);
+        let resumed = row
+            .recoverable()
+            .into_iter()
+            .map(|(from, _)| from)
+            .find(|from| *from > gap.after);
+        alarms.push(
+            match resumed.or(bases
+                .next_back()
+                .map(|it| it.from)
+                .filter(|_| row.lacks_base_since().is_none()))
+            {
+                Some(before) if before > gap.after => AppAlarm::ArchiveGap {
+                    app,
+                    cause,
+                    after,
+                    before: moment(before),
+                },
+                _ => AppAlarm::ArchiveInterrupted { app, cause, after },
+            },
+        );
+    }
+    let (app, budget_mib) = (name.clone(), archive.budget.unwrap_or_default() >> 20);
+    if archive.is_behind(row) {
+        alarms.push(AppAlarm::BehindArchive { app, owner, addon });
+    } else if archive.is_shortened {
+        alarms.push(AppAlarm::ArchiveShortened {
+            app,
+            owner,
+            addon,
+            budget_mib,
+        });
+    } else if archive.is_unbounded && archive.budget.is_some_and(|it| archive.bytes > it) {
+        let size_mib = archive.bytes >> 20;
+        alarms.push(AppAlarm::ArchiveOverBudget {
+            app,
+            owner,
+            addon,
+            size_mib,
+            budget_mib,
+        });
+    }
+    Ok(alarms)
+}
+
 /// The app whose database may have had this member. The names of its members differ only in their suffix.
 fn former_owner(view: &dyn View, member: &Name) -> Result<Option<Name>, Fault> {
     fn stem(name: &Name) -> Option<&str> {

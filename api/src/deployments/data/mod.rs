@@ -5,7 +5,7 @@ pub(crate) mod copies;
 pub(crate) mod plan;
 pub(crate) mod stranded;
 
-pub(crate) use alarms::{critical, stray_data};
+pub(crate) use alarms::{archive, critical, stray_data};
 
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::answer::Answer;
@@ -68,6 +68,10 @@ codes!(data::Refusal {
     MemberOnNode => 409 "app_data_member_on_node",
     /// Only a standby that has fallen behind a running primary can be rebuilt.
     NotRebuildable => 409 "app_data_not_rebuildable",
+    /// Only a managed PostgreSQL server that is ready has a WAL archive.
+    NoArchive => 409 "app_data_no_archive",
+    /// The WAL archive has reached its budget.
+    ArchiveFull => 409 "app_data_archive_full",
     /// An undo would not bring back the commits that only a retired member of the database has.
     UndoIncomplete => 409 "app_data_undo_incomplete",
     /// The app is a service, whose data belongs to its group.
@@ -145,6 +149,11 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::PacksDistrusted { .. } => ("full_backup_due", None),
         DirectoryEvent::Unshelved(_) => ("restored_from_trash", None),
         DirectoryEvent::Rebuilding => ("rebuilding", None),
+        DirectoryEvent::Archive(event) => {
+            let step;
+            (step, reason) = archive_step(event);
+            (step, None)
+        }
         DirectoryEvent::ChainClosed => ("log_ended", None),
         DirectoryEvent::WalExpired { .. } => ("log_expired", None),
         DirectoryEvent::ReplayPlanned(replay) => {
@@ -208,6 +217,26 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         backup,
         node,
         reason,
+    }
+}
+
+fn archive_step(event: data::ArchiveEvent) -> (&'static str, Option<String>) {
+    use data::ArchiveEvent;
+    match event {
+        ArchiveEvent::Extended { segments, .. } => {
+            ("log_extended", segments.last().map(|it| it.position.to_string()))
+        }
+        ArchiveEvent::Unproven => ("log_unchecked", None),
+        ArchiveEvent::Checked { .. } => ("log_checked", None),
+        ArchiveEvent::BaseAwaited { end, .. } => ("log_awaited", Some(end.to_string())),
+        ArchiveEvent::GapFound(gap) => ("log_gap", Some(gap.cause.to_string())),
+        ArchiveEvent::FellBehind(_) => ("behind_log", None),
+        ArchiveEvent::BudgetSet { bytes, .. } => ("log_budget_set", Some(format!("{} MiB", bytes >> 20))),
+        ArchiveEvent::Shortened => ("log_shortened", None),
+        ArchiveEvent::FlushRequested => ("log_flush_requested", None),
+        ArchiveEvent::Flushed => ("log_flushed", None),
+        ArchiveEvent::RecoveryPlanned { .. } => ("recovery_planned", None),
+        ArchiveEvent::Replayed(notes) => ("replayed", Some(notes)),
     }
 }
 

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 
 /// The subdirectory of `apps.hooks_dir` for add-on hooks.
 const DIRECTORY: &str = "addons";
+const POSTGRES_MAJOR_MIN: u32 = 13;
 const VARIABLES_MAX: usize = 32;
 /// All secrets share one size limit, so one add-on must not take much of it.
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
@@ -51,7 +52,7 @@ const BUILT_IN: [BuiltIn; 5] = [
     BuiltIn {
         kind: "postgres",
         script: include_str!("../../hooks/postgres"),
-        image: "postgres:17",
+        image: "postgres:17-trixie",
     },
     BuiltIn {
         kind: "mariadb",
@@ -82,9 +83,16 @@ pub(super) fn has_data(kind: &str) -> bool {
 
 pub(super) fn default_image(kind: &str, version: Option<&str>) -> Option<String> {
     let image = BUILT_IN.iter().find(|hook| hook.kind == kind)?.image;
-    Some(match image.split_once(':').zip(version) {
-        Some(((repository, _), version)) => format!("{repository}:{version}"),
-        None => image.to_owned(),
+    let Some(((repository, tag), version)) = image.split_once(':').zip(version) else {
+        return Some(image.to_owned());
+    };
+    // The Debian release decides the sort order of text. Only the supported major versions have a tag for the current one.
+    let is_supported = version
+        .parse()
+        .is_ok_and(|major: u32| major >= POSTGRES_MAJOR_MIN);
+    Some(match tag.split_once('-').filter(|_| is_supported) {
+        Some((_, release)) => format!("{repository}:{version}-{release}"),
+        None => format!("{repository}:{version}"),
     })
 }
 
@@ -181,6 +189,17 @@ pub(super) fn parse_variables(output: &str) -> Result<BTreeMap<String, String>, 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn default_images_of_postgresql_name_their_debian_release() {
+        for (kind, version, image) in [
+            ("postgres", "16", "postgres:16-trixie"),
+            ("postgres", "16.2", "postgres:16.2"),
+            ("mariadb", "11.4", "mariadb:11.4"),
+        ] {
+            assert_eq!(default_image(kind, Some(version)).as_deref(), Some(image));
+        }
+    }
 
     #[test]
     fn only_variables_are_accepted_and_errors_do_not_quote_them() {

@@ -75,7 +75,7 @@ impl Operations {
             LoadSource::File(path) => (vec!["/bin/sh", "-c", IMPORT, "sh", path], None),
             LoadSource::Backup(number) => match self.dump(pass, app, *number).await {
                 Ok(dump) => (vec!["./hook", "restore"], Some(dump)),
-                Err(why) => return Ok((LoadOutcome::Unreadable, why)),
+                Err(error) => return Ok((LoadOutcome::Unreadable, error.to_string())),
             },
         };
         propose(pass, DirectoryCommand::StartLoad { since: load.since }.on(app)).await?;
@@ -118,13 +118,12 @@ impl Operations {
         exit.is_some_and(|exit| exit.status == 0)
     }
 
-    pub(super) async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> Result<HookInput, String> {
-        let failed = |error: &dyn std::fmt::Display| format!("cannot read backup {number}: {error}");
+    pub(super) async fn dump(&self, pass: &Pass, app: &Name, number: u64) -> io::Result<HookInput> {
         let backups = pass.read(|view| data::backups(view, app));
-        let backup = backups.get(number).ok_or_else(|| failed(&"it was deleted"))?;
-        self.host
-            .dump(backup.digest)
-            .await
-            .map_err(|error| failed(&error))
+        let read = match backups.get(number) {
+            Some(backup) => self.host.dump(backup.digest).await,
+            None => Err(io::Error::other("it was deleted")),
+        };
+        read.map_err(|error| io::Error::new(error.kind(), format!("cannot read backup {number}: {error}")))
     }
 }

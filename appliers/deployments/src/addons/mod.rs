@@ -3,6 +3,7 @@
 //! The leader chooses servers, manages service apps and runs the hooks for external servers. The node that runs a managed
 //! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
+mod archive;
 mod hook;
 mod host;
 mod load;

@@ -67,6 +67,9 @@ impl Operations {
         if let (&Action::Verify(request), Some(service)) = (&task.action, &row.service) {
             return self.verify(&pass, &task.id.kind, &service.app, request).await;
         }
+        if let (&Action::MaintainArchive(task), Some(service)) = (&task.action, &row.service) {
+            return self.maintain_archive(&pass, &service.app, task).await;
+        }
         let operation = Operation {
             configuration: pass.read(|view| addons::configuration(view, &task.id)),
             node: &self,

@@ -1,5 +1,6 @@
 //! A pure function from the state of add-ons to the next task for each.
 
+use super::archive::{self, ArchiveTask};
 use super::members::wants_group;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::replication::{self, Group, Retired};
@@ -43,6 +44,7 @@ struct Entry {
     /// The request for a load that is due.
     load: Option<Revision>,
     verifying: Option<data::Verifying>,
+    archive_tasks: Vec<(Millis, ArchiveTask)>,
     is_backing_up: bool,
     is_restoring: bool,
     group: Option<Box<Group>>,
@@ -199,6 +201,7 @@ impl Entry {
             data: None,
             load: None,
             verifying: None,
+            archive_tasks: Vec::new(),
             is_backing_up: false,
             is_restoring: false,
             group: None,
@@ -213,6 +216,7 @@ impl Entry {
             let directories = data::directories(view, &service.app)?;
             let due = directories.load().filter(|it| it.step != data::LoadStep::Saving);
             entry.verifying = directories.verifying;
+            entry.archive_tasks = archive::tasks(view, &service.app, &directories)?;
             entry.is_backing_up = data::backups(view, &service.app)?.asked.is_some();
             entry.load = due.map(|it| it.since);
             let replication = replication::get(view, &entry.id)?.unwrap_or_default();
@@ -288,6 +292,7 @@ pub(super) enum Action {
     /// Load the dump that was requested at this revision.
     Load(Revision),
     Verify(data::Verifying),
+    MaintainArchive(ArchiveTask),
     Remove,
     /// Run `remove` on an external server.
     Drop,
@@ -317,6 +322,7 @@ impl fmt::Display for Task {
             | Action::MoveToTrash => "removing",
             Action::Load(_) => "restoring",
             Action::Verify(_) => "verifying a backup of",
+            Action::MaintainArchive(_) => "maintaining the WAL archive of",
             _ => "preparing",
         };
         write!(f, "{verb} {}", self.id)
@@ -341,6 +347,7 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
         for action in of_leader
             .into_iter()
             .chain(retirements)
+            .chain(archive_actions(entry, now).filter(|_| leads))
             .chain(local_action(entry, acts_for))
         {
             tasks.push(Task {
@@ -365,6 +372,18 @@ fn retirement(entry: &Entry, member: &RetiredMember) -> Option<Action> {
             (is_removing || member.row.is_redundant || !member.has_data).then_some(Action::ForgetMember(app))
         }
     }
+}
+
+fn archive_actions(entry: &Entry, now: Millis) -> impl Iterator<Item = Action> {
+    let runs = entry.service_app.as_ref().is_some_and(|it| it.active.is_some());
+    let is_due = move |(at, task): &&(Millis, ArchiveTask)| {
+        *at <= now && !entry.row.is_removing() && (runs || !matches!(task, ArchiveTask::Flush(_)))
+    };
+    entry
+        .archive_tasks
+        .iter()
+        .filter(is_due)
+        .map(|(_, task)| Action::MaintainArchive(*task))
 }
 
 fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Action> {
@@ -515,6 +534,7 @@ mod tests {
             data: None,
             load: None,
             verifying: None,
+            archive_tasks: Vec::new(),
             is_backing_up: false,
             is_restoring: false,
             group: None,

@@ -121,7 +121,7 @@ pub(super) fn schedule_backups(backup: &mut Backup) {
     }
 }
 
-/// WAL expires only when a backup is taken, so archiving requires a schedule.
+/// WAL expires only once a later backup exists, so archiving requires a schedule.
 pub(super) fn set_recovery(spec: &mut Spec, days: u32) {
     if days == 0 {
         spec.env.remove(ARCHIVE);

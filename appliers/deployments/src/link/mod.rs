@@ -282,6 +282,10 @@ impl Link for ReplicaLink {
         })
     }
 
+    fn archive_end(&self, app: Name) -> Call<'_, Option<data::ArchiveEnd>> {
+        Box::pin(self.read_confirmed(move |view| data::archive_end(view, &app)))
+    }
+
     fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {
         Box::pin(self.read_confirmed(move |view| onward_statemachine::teams::claim(view, &app)))
     }

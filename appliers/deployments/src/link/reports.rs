@@ -4,7 +4,7 @@ use super::queries::files_quota;
 use onward_runner::{Report, StepId};
 use onward_statemachine::deployments::addons::replication;
 use onward_statemachine::deployments::apps::{self, Findings, Name};
-use onward_statemachine::deployments::data::{self, BackupCommand, DirectoryCommand};
+use onward_statemachine::deployments::data::{self, ArchiveCommand, BackupCommand, DirectoryCommand};
 use onward_statemachine::deployments::instances::{self, Fence};
 use onward_statemachine::deployments::{builds, jobs, nodes, releases};
 use onward_statemachine::{Command, Fault, NodeId, View, files, system};
@@ -177,7 +177,7 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             archive_size,
             layout,
         } => {
-            let is_dump = matches!(layout, data::Layout::Base { .. });
+            let is_dump = layout.is_base();
             let command = BackupCommand::Made {
                 asked,
                 digest,
@@ -194,14 +194,28 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
             directory,
             batch,
             size,
+        } => archive(
+            view,
+            app,
+            (batch.digest, size),
+            DirectoryCommand::ArchiveWal { directory, batch },
+        )?,
+        Report::SegmentsArchived {
+            app,
+            directory,
+            batch,
+            segments,
+            size,
         } => {
-            // The service app holds the archive of all members.
-            let app = replication::group_of(view, &app)?.map_or(app, |(_, group)| group.service().clone());
-            Command::Batch(vec![
-                hold(view, &app, batch.digest, size)?,
-                DirectoryCommand::ArchiveWal { directory, batch }.on(&app),
-            ])
+            let extend = ArchiveCommand::Extend {
+                directory,
+                batch,
+                segments,
+            };
+            archive(view, app, (batch.digest, size), DirectoryCommand::Archive(extend))?
         }
+        Report::BehindArchive { app } => ArchiveCommand::ReportBehind.on(&app),
+        Report::Replayed { app, notes } => ArchiveCommand::ReportRecovery { notes }.on(&app),
         Report::BackupTaken {
             app,
             requested: asked,
@@ -238,6 +252,20 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
         } => backups(app, BackupCommand::Fail { asked, reason }),
     };
     Ok(vec![command])
+}
+
+/// The service app holds the archive of all members.
+fn archive(
+    view: &dyn View,
+    member: Name,
+    (digest, size): (files::Digest, u64),
+    command: DirectoryCommand,
+) -> Result<Command, Fault> {
+    let app = replication::group_of(view, &member)?.map_or(member, |(_, group)| group.service().clone());
+    Ok(Command::Batch(vec![
+        hold(view, &app, digest, size)?,
+        command.on(&app),
+    ]))
 }
 
 fn hold(view: &dyn View, app: &Name, digest: files::Digest, size: u64) -> Result<Command, Fault> {

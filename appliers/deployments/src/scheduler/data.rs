@@ -371,8 +371,9 @@ impl Step<'_, '_> {
             .as_ref()
             .filter(|it| it.end.outcome == LoadOutcome::Loaded);
         let lacks_base = app.backup.run.is_some()
-            && app.directories.lacks_base_since().is_some()
-            && !app.directories.archives_in_vain(&app.backups);
+            && (app.needs_base
+                || (app.directories.lacks_base_since().is_some()
+                    && !app.directories.archives_in_vain(&app.backups)));
         // A failed primary may have taken WAL with it that the new one no longer has.
         let failed_over_at = app.member.as_ref().and_then(|it| it.group.failed_over_at);
         let changed_at = imported.map(|it| it.at).max(failed_over_at);

@@ -142,6 +142,8 @@ pub enum Request {
     LogDrains(DrainCounts),
     /// From feature level 13 on.
     NameClaim(Name),
+    /// From feature level 13 on.
+    ArchiveEnd(Name),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,13 +1,11 @@
 //! Moves the write-ahead log of this node's databases into the cluster's files.
 
-use super::{Backups, report};
+use super::{Backups, StoredWal, report};
 use crate::{Assignment, DataLocation, Report};
 use onward_node::Tasks;
 use onward_node::alarms::HostAlarm;
-use onward_statemachine::mutant::{self, Mutant};
-
 use onward_statemachine::deployments::apps::Name;
-
+use onward_statemachine::deployments::data::{ArchiveEnd, SAFEGUARDS_FEATURE_LEVEL};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -89,21 +87,72 @@ impl Backups {
         Ok(())
     }
 
+    /// Whether the cluster records the positions of WAL.
+    pub(super) fn has_positions(&self) -> bool {
+        self.link.assignment().feature_level >= SAFEGUARDS_FEATURE_LEVEL
+    }
+
+    async fn archive_end(&self, app: &Name) -> Result<Option<ArchiveEnd>, String> {
+        if !self.has_positions() {
+            return Ok(None);
+        }
+        let end = self.link.archive_end(app.clone()).await;
+        end.map_err(|error| error.to_string())
+    }
+
+    /// A database that started without writes that it has archived would serve old data, and write other WAL in their place.
+    pub async fn check_is_not_behind(&self, app: &Name) -> Result<(), String> {
+        if !self.archives_wal(&self.link.assignment(), app) {
+            return Ok(());
+        }
+        let Some(end) = self.archive_end(app).await?.filter(|it| it.is_own) else {
+            return Ok(());
+        };
+        let newest = self.copier.newest_wal(app).await?;
+        if newest.is_none_or(|it| !it.is_behind(&end.segment)) {
+            return Ok(());
+        }
+        report(&*self.link, Report::BehindArchive { app: app.clone() }).await?;
+        Err(format!(
+            "the database lacks writes that it has archived, up to WAL file {}; see `onward alarm list`",
+            end.segment.position
+        ))
+    }
+
     /// Returns whether there was anything to archive.
     async fn archive_batch(&self, app: &Name) -> Result<bool, String> {
-        let Some(wal) = self.copier.store_wal(app).await? else {
+        if !self.copier.has_spooled_wal(app).await? {
+            return Ok(false);
+        }
+        let end = self.archive_end(app).await?.map(|it| it.segment);
+        let Some(StoredWal {
+            directory,
+            batch,
+            segments,
+            size,
+            delete,
+        }) = self.copier.store_wal(app, end).await?
+        else {
             return Ok(false);
         };
-        let archived = Report::WalArchived {
-            app: app.clone(),
-            directory: wal.directory,
-            batch: wal.batch,
-            size: wal.size,
+        let app = app.clone();
+        let archived = if self.has_positions() {
+            Report::SegmentsArchived {
+                app,
+                directory,
+                batch,
+                segments,
+                size,
+            }
+        } else {
+            Report::WalArchived {
+                app,
+                directory,
+                batch,
+                size,
+            }
         };
-        let reported = report(&*self.link, archived).await;
-        if !mutant::on(Mutant::WalDeletedUnreported) {
-            reported?;
-        }
-        wal.delete.await.map(|()| true)
+        report(&*self.link, archived).await?;
+        delete.await.map(|()| true)
     }
 }

@@ -4,7 +4,7 @@ use crate::failure::Failure;
 use onward_node::BoxFuture;
 use onward_runner_drivers::{Handle, InstanceId};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{Backup, Identity, TaskFiles, WalBatch};
+use onward_statemachine::deployments::data::{Backup, Identity, Position, Segment, TaskFiles, WalBatch};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeSet;
@@ -19,11 +19,21 @@ pub trait Copier: Send + Sync + 'static {
     /// Runs `backup.run` beside a replica, and checks that it has written a dump.
     fn dump<'a>(&'a self, id: &'a InstanceId, command: &'a str) -> Copying<'a, ()>;
 
-    /// Runs `backup.restore` beside a replica.
-    fn load<'a>(&'a self, id: &'a InstanceId, command: &'a str) -> BoxFuture<'a, Result<(), Failure>>;
+    /// Runs `backup.restore` beside a replica, and returns the end of its output.
+    fn load<'a>(
+        &'a self,
+        id: &'a InstanceId,
+        command: &'a str,
+    ) -> BoxFuture<'a, Result<Option<String>, Failure>>;
 
     /// The earliest time to which WAL can advance the last dump in an app's directory.
     fn consistent_at(&self, app: &Name) -> Option<Millis>;
+
+    /// The last WAL file in that dump.
+    fn end_of_base<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<Position>>;
+
+    /// The newest WAL file that the database in an app's directory has written to.
+    fn newest_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<Segment>>;
 
     /// Stores an app's directory, or only its dump, while its writers are paused.
     fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, Archive>;
@@ -34,8 +44,10 @@ pub trait Copier: Send + Sync + 'static {
     /// Replaces the app's directory with a backup in one step, as restores do below feature level 12.
     fn replace<'a>(&'a self, restoration: &'a Restoration) -> Copying<'a, ()>;
 
-    /// Stores the oldest files in a database's spool, if it has any.
-    fn store_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<StoredWal>>;
+    fn has_spooled_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, bool>;
+
+    /// Stores the oldest consecutive files in a database's spool, or first those between `end` and them that the database has.
+    fn store_wal<'a>(&'a self, app: &'a Name, end: Option<Segment>) -> Copying<'a, Option<StoredWal>>;
 
     /// How long the oldest complete WAL file has been waiting.
     fn wal_backlog<'a>(&'a self, app: &'a Name) -> BoxFuture<'a, Duration>;
@@ -73,6 +85,7 @@ pub struct Restoration {
 pub struct StoredWal {
     pub directory: Identity,
     pub batch: WalBatch,
+    pub segments: Vec<Segment>,
     pub size: u64,
     /// Deletes them from the spool when it is awaited.
     pub delete: Copying<'static, ()>,

@@ -126,7 +126,15 @@ impl Backups {
         let (layout, archive_size) = match (incremental, base) {
             (Some((packs, archive_size)), _) => (Layout::Incremental { packs }, archive_size),
             (None, Some(from)) if self.archives_wal(&self.link.assignment(), &app) => {
-                (Layout::Base { from }, size)
+                let end = self
+                    .copier
+                    .end_of_base(&app)
+                    .await?
+                    .filter(|_| self.has_positions());
+                (
+                    end.map_or(Layout::Base { from }, |end| Layout::LocatedBase { from, end }),
+                    size,
+                )
             }
             _ => {
                 return Ok(Report::BackupTaken {

@@ -113,7 +113,16 @@ impl Backups {
         {
             record(Content::PartlyLoaded)?;
             let ran = self.copier.load(id, command).await;
-            ran.map_err(|failed| Failure::transient(format!("`backup.restore` failed: {}", failed.reason)))?;
+            let notes = ran.map_err(|failed| {
+                Failure::transient(format!("`backup.restore` failed: {}", failed.reason))
+            })?;
+            if let Some(notes) =
+                notes.filter(|_| self.has_positions() && self.link.assignment().serves_addon(&id.app))
+            {
+                // The restore has succeeded even if its notes are lost.
+                let app = id.app.clone();
+                let _ = self.link.report(Report::Replayed { app, notes }).await;
+            }
         }
         record(Content::Data)
     }

@@ -70,6 +70,10 @@ impl Starter {
         let release = app
             .release(id.release)
             .ok_or_else(|| Failure::release_gone(id.release))?;
+        self.backups
+            .check_is_not_behind(&id.app)
+            .await
+            .map_err(Failure::transient)?;
         let order = self
             .orders
             .prepare(id, &instance.process_name, &release.spec, program)

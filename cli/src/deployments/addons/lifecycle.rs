@@ -182,12 +182,20 @@ pub(super) async fn set(
 ) -> Result {
     let addon = target.get(&session.client).await?;
     super::refuse_if_stuck(&target, &addon)?;
-    let Some(options) = options.applied_to(addon.options)? else {
+    let Some(options) = options.applied_to(addon.options.clone())? else {
         return Err(Failure::usage(
             "specify an option to change; see `onward addon set --help`",
         ));
     };
     let requested = request(session, &target, Some(&options), false).await?;
+    if let Some(mib) = options
+        .archive_budget_mib
+        .filter(|_| listed(&options) == addon.options)
+    {
+        return session.output.done(&requested, |_| {
+            format!("{target}: the WAL archive is limited to {mib} MiB")
+        });
+    }
     if waiting.no_wait {
         return session.output.done(&requested, |requested| {
             format!(
@@ -208,13 +216,20 @@ pub(super) async fn set(
         })
 }
 
+/// The options as an add-on lists them. The archive's budget takes effect with the request, and is listed with the backups.
+fn listed(options: &AddonOptions) -> AddonOptions {
+    let mut options = options.clone();
+    options.archive_budget_mib = None;
+    options
+}
+
 fn check_applied(target: &Target, addon: &Addon, options: &AddonOptions) -> Result {
     match addon.options_error.as_ref().or(addon.failure.as_ref()) {
         Some(reason) => Err(Failure::Refused(format!(
             "{target} keeps its previous options: {}",
             with_quoted(reason)
         ))),
-        None if addon.options == *options => Ok(()),
+        None if addon.options == listed(options) => Ok(()),
         None => Err(Failure::Refused(format!(
             "another request has changed the options of {target}"
         ))),

@@ -29,6 +29,9 @@ pub(super) struct OptionFlags {
     /// How far back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7d]
     #[arg(long, value_name = "TIME", value_parser = days::<u32>, help_heading = MORE)]
     recovery_days: Option<u32>,
+    /// The maximum size of PostgreSQL's archived WAL, such as 20G [default: a tenth of the smallest server disk]
+    #[arg(long, value_name = "SIZE", value_parser = mib::<u32>, help_heading = MORE)]
+    archive_budget: Option<u32>,
     /// 3 runs PostgreSQL on three nodes with automatic failover; 1 returns to a single server
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u32>,
@@ -59,6 +62,7 @@ impl OptionFlags {
         options.locale = self.locale.or(options.locale);
         options.memory_mib = self.memory.or(options.memory_mib);
         options.recovery_days = self.recovery_days.or(options.recovery_days);
+        options.archive_budget_mib = self.archive_budget;
         options.replicas = self.replicas.or(options.replicas);
         options.extensions.extend(self.extensions);
         Ok(Some(options))

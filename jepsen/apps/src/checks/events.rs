@@ -131,15 +131,6 @@ impl State {
                     self.ledger(app).is_failing_over = true;
                     self.expect_restore(app);
                 }
-                // A member that moves leaves behind the WAL that it has not archived.
-                if let Operation::Switch {
-                    purpose: Purpose::Move,
-                    ..
-                } = **operation
-                    && let Some((_, group)) = self.read(|view| replication::group_of(view, app))
-                {
-                    self.excuse(group.service(), KnownFault::ArchiveGap);
-                }
             }
             data::Event::Directories {
                 event: DirectoryEvent::Committed { .. },

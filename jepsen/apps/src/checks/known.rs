@@ -9,12 +9,8 @@ use onward_statemachine::deployments::apps::Name;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, clap::ValueEnum)]
 pub enum KnownFault {
-    /// Nothing checks that the WAL archive is continuous
-    ArchiveGap,
-    /// A node that returns from a snapshot of its disk serves its older data
+    /// A node that returns from a snapshot of its disk serves its older data, unless that is behind a WAL archive
     RevertedNode,
-    /// A verification that lacks disk space counts as failed
-    VerificationWithoutSpace,
     /// A replicated database needs commands on its nodes to recover
     MemberRecovery,
     /// The former members of a database are deleted, although the service app has lost its copy since
@@ -26,9 +22,7 @@ pub enum KnownFault {
 impl KnownFault {
     pub fn explains(self, check: Check) -> bool {
         match self {
-            KnownFault::ArchiveGap => check == Check::Recovery,
-            KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Recovery | Check::Effects),
-            KnownFault::VerificationWithoutSpace => check == Check::Backups,
+            KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Effects),
             KnownFault::StaleMemberBackup => check == Check::Effects,
             KnownFault::MemberRecovery => check == Check::Progress,
             KnownFault::RetiredMembers => check == Check::Durability,

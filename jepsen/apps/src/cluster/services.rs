@@ -2,6 +2,7 @@
 
 use super::server::Server;
 use crate::host::Daemon;
+use crate::host::copier::Archive;
 use crate::postgres::hook;
 use onward_appliers_deployments::{AddonHost, HookInput};
 use onward_node::log_drains::DrainCounts;
@@ -12,6 +13,7 @@ use onward_node::{
     Unsealed, Upload, UploadHeader,
 };
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::Segment;
 use onward_statemachine::deployments::data::Usage;
 use onward_statemachine::files::Digest;
 use onward_statemachine::objects::SegmentRange;
@@ -145,10 +147,28 @@ impl Commands for Server {
 }
 
 impl AddonHost for Server {
-    fn dump(&self, backup: Digest) -> BoxFuture<'_, Result<HookInput, String>> {
+    fn dump(&self, backup: Digest) -> BoxFuture<'_, io::Result<HookInput>> {
+        Box::pin(async move { Ok(self.wal(vec![backup]).await?.0) })
+    }
+
+    fn wal(&self, batches: Vec<Digest>) -> BoxFuture<'_, io::Result<(HookInput, u64)>> {
         Box::pin(async move {
-            self.site.lock().stored(backup)?;
-            Ok(Box::new(io::Cursor::new(backup.0)) as HookInput)
+            let mut digests = Vec::new();
+            for batch in batches {
+                self.site.lock().stored(batch).map_err(io::Error::other)?;
+                digests.extend(batch.0);
+            }
+            let size = digests.len() as u64;
+            Ok((Box::new(io::Cursor::new(digests)) as HookInput, size))
+        })
+    }
+
+    fn segments(&self, batch: Digest) -> BoxFuture<'_, io::Result<Vec<Segment>>> {
+        Box::pin(async move {
+            match self.site.lock().stored(batch).map_err(io::Error::other)? {
+                Archive::Wal(segments) => Ok(segments.iter().map(|it| it.described).collect()),
+                Archive::Backup { .. } => unreachable!("a batch is WAL"),
+            }
         })
     }
 

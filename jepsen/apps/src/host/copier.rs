@@ -12,7 +12,9 @@ use onward_runner_drivers::InstanceId;
 use onward_runner_host::data::{Content, Marker};
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{DIRECTORIES_FEATURE_LEVEL, Identity, TaskFiles, WalBatch};
+use onward_statemachine::deployments::data::{
+    self, DIRECTORIES_FEATURE_LEVEL, Identity, Position, TaskFiles, WalBatch,
+};
 use onward_statemachine::files::{self, Digest};
 use rand::RngExt;
 use std::path::PathBuf;
@@ -108,7 +110,39 @@ impl Drop for Pause<'_> {
     }
 }
 
+/// The next batch of a directory, as the runner packs it.
+fn next_batch(files: &Files, end: Option<data::Segment>) -> Option<(Vec<Arc<Segment>>, Millis)> {
+    let (first, _) = files.spool.values().next()?;
+    if let Some((cluster, end)) = files.postgres.as_ref().zip(end) {
+        let missed = cluster.missed(&end, first.described.position);
+        if !missed.is_empty() {
+            return Some((missed, Millis(0)));
+        }
+    }
+    let (mut segments, mut until) = (Vec::<Arc<Segment>>::new(), Millis(0));
+    for (segment, time) in files.spool.values().take(BATCH_FILES_MAX) {
+        if segments
+            .last()
+            .is_some_and(|last| !segment.described.follows(&last.described))
+        {
+            break;
+        }
+        segments.push(Arc::clone(segment));
+        until = until.max(*time);
+    }
+    Some((segments, until))
+}
+
 impl SimulatedCopier {
+    fn read<T>(&self, app: &Name, read: impl FnOnce(&Files) -> Option<T>) -> Option<T> {
+        read(
+            &self.daemon.site.lock().hosts[self.daemon.host]
+                .volume
+                .in_place(app)?
+                .files,
+        )
+    }
+
     /// A copy of the directory in place, or of its dump.
     fn copy(&self, app: &Name, is_dump: bool) -> Result<Files, String> {
         let mut state = self.daemon.change(true).map_err(|error| error.to_string())?;
@@ -173,7 +207,7 @@ impl Copier for SimulatedCopier {
         })
     }
 
-    fn load<'a>(&'a self, id: &'a InstanceId, _: &'a str) -> BoxFuture<'a, Result<(), Failure>> {
+    fn load<'a>(&'a self, id: &'a InstanceId, _: &'a str) -> BoxFuture<'a, Result<Option<String>, Failure>> {
         Box::pin(async move {
             self.daemon.work(10..=800).await.map_err(Failure::transient)?;
             let mut state = self.daemon.change(true).map_err(Failure::transient)?;
@@ -185,7 +219,8 @@ impl Copier for SimulatedCopier {
                     .as_mut()
                     .map_or(&mut files.records, |it| &mut it.writes) = writes;
             }
-            Ok(())
+            files.recovery = None;
+            Ok(None)
         })
     }
 
@@ -195,6 +230,19 @@ impl Copier for SimulatedCopier {
             .in_place(app)?
             .files
             .consistent_at
+    }
+
+    fn end_of_base<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<Position>> {
+        Box::pin(async move {
+            Ok(self.read(app, |files| match files.dump.as_ref()? {
+                Dump::Physical(cluster) => cluster.end(),
+                Dump::Logical(_) => None,
+            }))
+        })
+    }
+
+    fn newest_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<data::Segment>> {
+        Box::pin(async move { Ok(self.read(app, |files| files.postgres.as_ref()?.newest())) })
     }
 
     fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, decisions::Archive> {
@@ -281,28 +329,34 @@ impl Copier for SimulatedCopier {
         })
     }
 
-    fn store_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<StoredWal>> {
+    fn has_spooled_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, bool> {
+        Box::pin(async move {
+            Ok(self
+                .read(app, |files| files.spool.keys().next().copied())
+                .is_some())
+        })
+    }
+
+    fn store_wal<'a>(&'a self, app: &'a Name, end: Option<data::Segment>) -> Copying<'a, Option<StoredWal>> {
         Box::pin(async move {
             let (site, host) = (self.daemon.site.clone(), self.daemon.host);
             let found = site.lock().hosts[host].volume.in_place(app).and_then(|it| {
-                let oldest = Vec::from_iter(it.files.spool.values().take(BATCH_FILES_MAX).cloned());
-                let until = oldest.iter().map(|(_, until)| *until).max()?;
-                Some((it.marker?.identity, it.inode, oldest, until))
+                let (segments, until) = next_batch(&it.files, end)?;
+                Some((it.marker?.identity, it.inode, segments, until))
             });
-            let Some((directory, inode, oldest, until)) = found else {
+            let Some((directory, inode, segments, until)) = found else {
                 return Ok(None);
             };
             self.transfer().await?;
             if site.lock().hosts[host].has(Trouble::DiskFull) {
                 return Err("no space left on device".to_owned());
             }
-            let segments = Vec::from_iter(oldest.into_iter().map(|(segment, _)| segment));
+            let described = segments.iter().map(|it| it.described).collect();
             let digest = site.lock().store(Archive::Wal(segments.clone()));
             let delete = async move {
                 if let Some(files) = site.lock().hosts[host].volume.opened(inode) {
                     for segment in &segments {
                         files.spool.remove(&segment.name);
-                        segment.set_archived();
                     }
                 }
                 Ok(())
@@ -310,6 +364,7 @@ impl Copier for SimulatedCopier {
             Ok(Some(StoredWal {
                 directory,
                 batch: WalBatch { digest, until },
+                segments: described,
                 size: SIZE,
                 delete: Box::pin(delete),
             }))

@@ -6,7 +6,7 @@ use onward_node::{BoxFuture, CallError, Unsealed};
 use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt, Report, Retention};
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{DIRECTORIES_FEATURE_LEVEL, NodeRecord, TaskFiles};
+use onward_statemachine::deployments::data::{ArchiveEnd, DIRECTORIES_FEATURE_LEVEL, NodeRecord, TaskFiles};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, NodeId, Revision};
 use rand::RngExt;
@@ -192,6 +192,10 @@ impl Link for Connection {
 
     fn task_files(&self, app: Name) -> Call<'_, TaskFiles> {
         Box::pin(self.call(|link| link.task_files(app)))
+    }
+
+    fn archive_end(&self, app: Name) -> Call<'_, Option<ArchiveEnd>> {
+        Box::pin(self.call(|link| link.archive_end(app)))
     }
 
     fn name_claim(&self, app: Name) -> Call<'_, Option<Revision>> {

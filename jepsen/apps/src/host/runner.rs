@@ -323,6 +323,10 @@ impl Runner {
         if spec.service.is_some() && !matches!(assignment.data(directory), DataLocation::Here(_)) {
             return Err(Failure::transient("the data of the group is not on this node").into());
         }
+        self.backups
+            .check_is_not_behind(&id.app)
+            .await
+            .map_err(Failure::transient)?;
         let mut variables = None;
         if assignment
             .catalog

@@ -285,10 +285,25 @@ async fn follow(call: &Call, app: &Name, alarm: AppAlarm) -> Done {
         AppAlarm::StartedWithoutData { .. }
         | AppAlarm::DirectoryEmptied { .. }
         | AppAlarm::DataLost { .. }
+        | AppAlarm::ArchiveGap { .. }
         | AppAlarm::UnexpectedCopy { .. }
         | AppAlarm::UnknownMember { .. } => acknowledge().await,
         AppAlarm::BackupFailed { .. } if call.choice.is_multiple_of(2) => acknowledge().await,
-        AppAlarm::BackupFailed { .. } | AppAlarm::NotRecoverable { .. } => back_up().await,
+        AppAlarm::BackupFailed { .. }
+        | AppAlarm::NotRecoverable { .. }
+        | AppAlarm::ArchiveInterrupted { .. } => back_up().await,
+        AppAlarm::BehindArchive { .. } if call.choice % 4 == 3 => {
+            let current = call.site.read(|view| app_data::directories(view, app)).current?;
+            call.api
+                .post(&format!("apps/{app}/data/copies/{}/use", current.id))
+                .await
+        }
+        AppAlarm::BehindArchive { .. } => {
+            call.api
+                .send(&format!("apps/{app}/data/recover"), json!({}))
+                .await
+        }
+        AppAlarm::ArchiveShortened { .. } => data::set_budget(call, app, u64::MAX).await,
         AppAlarm::BackupUnrestorable { .. } if call.choice.is_multiple_of(2) => back_up().await,
         AppAlarm::BackupUnrestorable { .. } => {
             data::verify(&call.operator.call(Target::Workload(Workload::Shop), 0)).await

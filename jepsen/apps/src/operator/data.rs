@@ -124,6 +124,23 @@ pub async fn recover(call: &Call) -> Done {
         .await
 }
 
+/// Leaves room for a few batches of WAL.
+pub async fn limit_archive(call: &Call) -> Done {
+    set_budget(call, &call.owner()?, call.pick([400, 1000, 2000])?).await
+}
+
+pub(super) async fn set_budget(call: &Call, app: &Name, bytes: u64) -> Done {
+    call.api
+        .propose(data::ArchiveCommand::SetBudget { bytes }.on(app))
+        .await
+}
+
+pub async fn flush_archive(call: &Call) -> Done {
+    call.api
+        .propose(data::ArchiveCommand::Flush.on(&call.owner()?))
+        .await
+}
+
 pub async fn undo(call: &Call) -> Done {
     call.api.post(&format!("apps/{}/data/undo", call.owner()?)).await
 }

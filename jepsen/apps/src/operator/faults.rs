@@ -186,6 +186,18 @@ pub async fn revert_to_snapshot(call: &Call) -> Done {
     state.power_off(host);
     let volume = std::mem::replace(&mut state.hosts[host].volume, snapshot);
     state.damage(host, volume.directories.values().map(|it| &it.files));
+    // The database continues without the commits that had not been archived, and so does any recovery.
+    let mut destroyed = Writes::default();
+    volume
+        .directories
+        .values()
+        .for_each(|it| it.files.add_to(&mut destroyed));
+    let destroyed = destroyed
+        .without(&state.in_directories())
+        .without(&state.in_backups());
+    for (_, content) in state.ledgers.values_mut().flat_map(|it| &mut it.history) {
+        *content = content.without(&destroyed);
+    }
     let mut writes = Writes::default();
     let both = volume
         .directories
@@ -204,14 +216,17 @@ pub async fn revert_to_snapshot(call: &Call) -> Done {
 
 /// Someone deletes a WAL file before it is archived.
 pub async fn drop_wal(call: &Call) -> Done {
-    let (host, app, owner) = (call.host()?, call.writer()?, call.owner()?);
+    let (host, app) = (call.host()?, call.writer()?);
     let mut state = call.site.lock();
     let id = state.running_instances(host, &app).pop()?;
     state.switch_segment(host, &id);
     let files = state.files_of(host, &id).ok()?;
     files.archive(usize::MAX);
     files.spool.pop_last()?;
-    state.excuse(&owner, KnownFault::ArchiveGap);
+    // The server may have recycled the file too.
+    if call.choice.is_multiple_of(2) {
+        files.postgres.as_mut()?.recycle();
+    }
     Some(())
 }
 

@@ -109,6 +109,8 @@ actions![
     data::restore App 4,
     data::restore_default App 3,
     data::recover Database 4,
+    data::limit_archive Database 1,
+    data::flush_archive Database 1,
     data::undo App 4,
     data::cancel App 6,
     data::move_data App 5,

@@ -24,6 +24,8 @@ const UNVERIFIED: &str = "this directory may lack commits that a former member h
 /// What a server gets in its environment.
 struct Settings<'a> {
     version: &'a str,
+    /// The system identifier of a new database.
+    system: u64,
     group: Option<Revision>,
     seeds: bool,
     unverified_groups: &'a str,
@@ -71,15 +73,14 @@ impl Files {
                 cluster.open.timeline += 1;
             }
             self.postgres = Some(cluster);
-            self.recovery = None;
         }
         self.group = None;
         let cluster = self
             .postgres
-            .get_or_insert_with(|| Cluster::new(settings.version, Writes::default()));
+            .get_or_insert_with(|| Cluster::new(settings.version, settings.system, Writes::default()));
         cluster.is_standby = false;
         if let Some(upgrade) = self.upgrade.as_ref().filter(|it| it.to == settings.version) {
-            let converted = Cluster::new(&upgrade.to, cluster.writes.clone());
+            let converted = Cluster::new(&upgrade.to, settings.system, cluster.writes.clone());
             let new = if upgrade.uses_old_data {
                 self.former_version.take()
             } else {
@@ -136,6 +137,7 @@ impl State {
             return process.exit("the add-on is gone");
         };
         let settings = Settings {
+            system: self.new_id().as_u64_pair().1,
             version: match spec.env.get("ADDON_VERSION") {
                 Some(EnvValue::Plain(version)) => version,
                 _ => VERSION,
@@ -200,6 +202,29 @@ impl State {
         Ok(())
     }
 
+    /// The input is the digests of any WAL, and then that of the backup.
+    fn verify(&self, host: usize, input: &[u8]) -> Result<String, String> {
+        if self.hosts[host].has(Trouble::DiskFull) {
+            return Err("no space left on device".to_owned());
+        }
+        let mut batches = Vec::from_iter(input.as_chunks().0.iter().copied().map(Digest));
+        let backup = batches.pop().expect("the input has a backup");
+        // The real hook has its own copy of what has expired since.
+        let Ok(files) = self.unpacked(
+            backup,
+            &TaskFiles::Wal {
+                batches,
+                target: None,
+            },
+        ) else {
+            return Ok(String::new());
+        };
+        if let (Some(Dump::Physical(mut cluster)), Some(recovery)) = (files.dump, files.recovery) {
+            cluster.replay(&recovery)?;
+        }
+        Ok(String::new())
+    }
+
     /// Returns the hook's output.
     fn run_hook(
         &mut self,
@@ -224,23 +249,17 @@ impl State {
             }
             ["./hook", "probe", _] => drop(self.primary_for(host, id)?),
             ["./hook", "check-accepted"] => return Err("the members have not elected a primary".to_owned()),
-            ["./hook", "verify"] => {
-                if self.hosts[host].has(Trouble::DiskFull) {
-                    self.excuse(&id.app, KnownFault::VerificationWithoutSpace);
-                    return Err("no space left on device".to_owned());
-                }
-                self.unpacked(
-                    Digest(input.try_into().expect("the input is a digest")),
-                    &TaskFiles::None,
-                )?;
+            ["./hook", "verify" | "verify-wal", ..] => return self.verify(host, input),
+            ["./hook", "flush"] => {
+                let (source, primary) = self.primary_for(host, id)?;
+                self.switch_segment(source, &primary);
+                return Ok(self.now().0.to_string());
             }
             ["./hook", "upgrade", version, method] => {
                 self.files_of(host, id)?
                     .begin_upgrade(version, *method == "old-data")?;
                 self.switch_segment(host, id);
                 self.files_of(host, id)?.archive(usize::MAX);
-                // The last WAL of the old version may end up in the archive of the new one.
-                self.excuse(&id.app, KnownFault::ArchiveGap);
             }
             ["/bin/sh", "-c", script] if script.ends_with("./hook rotate") => {
                 self.primary_for(host, id)?;

@@ -11,15 +11,18 @@ use onward_runner_drivers::InstanceId;
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::addons::replication;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::data::{self, Position};
 use patroni::{Member, Role};
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 
 /// Stands in the WAL for a transaction that deletes everything. No write has this number.
 const TRUNCATION: u32 = 0;
 /// `archive_timeout`.
 const SEGMENT_MS: u64 = 8_000;
+/// How many complete segments a server keeps.
+const KEPT_SEGMENTS: usize = 12;
 
 /// The files in a spool or in a recovery by name, each with the time up to which it completes the archive.
 pub type Spool = BTreeMap<SegmentName, (Arc<Segment>, Millis)>;
@@ -34,7 +37,7 @@ pub struct Segment {
     pub name: SegmentName,
     previous: Option<Arc<Segment>>,
     pub commits: Vec<(u32, Millis)>,
-    is_archived: AtomicBool,
+    pub described: data::Segment,
 }
 
 /// A data directory of PostgreSQL.
@@ -42,6 +45,8 @@ pub struct Segment {
 pub struct Cluster {
     pub writes: Writes,
     version: String,
+    /// The system identifier.
+    system: u64,
     /// The segment that is being written, and its commits.
     open: SegmentName,
     commits: Vec<(u32, Millis)>,
@@ -84,18 +89,16 @@ impl Server {
     }
 }
 
-impl Segment {
-    pub fn set_archived(&self) {
-        self.is_archived.store(true, Ordering::Relaxed);
-    }
-}
-
 impl Cluster {
-    fn new(version: &str, writes: Writes) -> Self {
+    fn new(version: &str, system: u64, writes: Writes) -> Self {
         Cluster {
+            system,
             writes,
             version: version.to_owned(),
-            open: SegmentName::default(),
+            open: SegmentName {
+                timeline: 1,
+                number: 1,
+            },
             commits: Vec::new(),
             last: None,
             first_number: 0,
@@ -108,14 +111,67 @@ impl Cluster {
         (self.open.number, self.commits.len())
     }
 
+    /// The segment that is being written, if it ended at this time.
+    fn describe_open(&self, now: Millis) -> data::Segment {
+        let previous = self.last.as_ref().map(|it| it.described);
+        let mut content = DefaultHasher::new();
+        (previous.map(|it| it.checksum), &self.commits, now).hash(&mut content);
+        data::Segment {
+            position: Position {
+                system: self.system,
+                timeline: self.open.timeline,
+                number: self.open.number.into(),
+            },
+            previous_timeline: previous.map_or(self.open.timeline, |it| it.position.timeline),
+            checksum: content.finish() as u32,
+        }
+    }
+
+    /// The newest segment that has any content.
+    pub fn newest(&self) -> Option<data::Segment> {
+        let is_open_empty = self.commits.is_empty()
+            && self
+                .last
+                .as_ref()
+                .is_some_and(|it| it.name.timeline == self.open.timeline);
+        let complete = self.last.as_ref().filter(|_| is_open_empty);
+        Some(complete.map_or_else(|| self.describe_open(Millis(0)), |it| it.described))
+    }
+
+    /// The last complete segment.
+    pub fn end(&self) -> Option<Position> {
+        self.last.as_ref().map(|it| it.described.position)
+    }
+
+    /// The segments in its directory that continue `end` and precede `next`.
+    pub fn missed(&self, end: &data::Segment, next: Position) -> Vec<Arc<Segment>> {
+        let history = std::iter::successors(self.last.clone(), |it| it.previous.clone());
+        let kept = history
+            .take(KEPT_SEGMENTS)
+            .take_while(|it| it.name.number >= self.first_number);
+        let between = end.position.number + 1..next.number;
+        let mut missed = Vec::from_iter(kept.filter(|it| between.contains(&it.described.position.number)));
+        missed.reverse();
+        if missed.first().is_some_and(|it| !it.described.follows(end)) {
+            missed.clear();
+        }
+        missed
+    }
+
+    /// A checkpoint removes all complete segments.
+    pub fn recycle(&mut self) {
+        self.first_number = self.open.number;
+    }
+
     /// `pg_switch_wal`.
     fn switch(&mut self, now: Millis, archives: bool) {
+        let described = self.describe_open(now);
         let commits = std::mem::take(&mut self.commits);
         let segment = Arc::new(Segment {
             name: self.open,
             previous: self.last.take(),
             commits,
-            is_archived: AtomicBool::new(!archives),
+            described,
         });
         self.ready.extend(archives.then(|| (Arc::clone(&segment), now)));
         self.last = Some(segment);

@@ -1,25 +1,21 @@
 //! A model of Patroni in synchronous mode. It uses the real store of keys on the leader.
 
 use super::Cluster;
-use crate::checks::known::KnownFault;
 use crate::host::{Daemon, Trouble};
 use crate::site::{Site, State};
 use onward_appliers_deployments::{Conditions, DatabaseKeys, Key};
 use onward_runner_drivers::InstanceId;
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::addons::replication::{INITIALIZE, LEADER, SWITCHOVER, SYNC};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::{Millis, Revision};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::Instant;
 
 /// `retry_timeout`.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(6);
-/// How many segments a new primary archives again.
-const RESPOOLED: usize = 12;
 const ABSENT: Conditions<'_> = Conditions {
     exists: Some(false),
     index: None,
@@ -140,31 +136,9 @@ impl State {
     }
 
     fn promote(&mut self, host: usize, id: &InstanceId) -> Option<()> {
-        let owner = self.hosts[host].processes[id].data.clone()?.0;
-        let archives = self.server(host, id)?.archives;
-        let files = self.files_of(host, id).ok()?;
-        let cluster = files.postgres.as_mut().filter(|it| it.is_standby)?;
+        let cluster = self.cluster_of(host, id).filter(|it| it.is_standby)?;
         cluster.is_standby = false;
         cluster.open.timeline += 1;
-        let history = Vec::from_iter(std::iter::successors(cluster.last.clone(), |it| {
-            it.previous.clone()
-        }));
-        let kept = history
-            .iter()
-            .take(RESPOOLED)
-            .take_while(|it| archives && it.name.number >= cluster.first_number)
-            .count();
-        files.spool.extend(
-            history[..kept]
-                .iter()
-                .map(|it| (it.name, (Arc::clone(it), Millis(0)))),
-        );
-        if history[kept..]
-            .iter()
-            .any(|it| !it.is_archived.load(Ordering::Relaxed))
-        {
-            self.excuse(&owner, KnownFault::ArchiveGap);
-        }
         Some(())
     }
 

@@ -42,6 +42,7 @@ mod lose_node;
 mod move_data;
 pub mod push;
 mod recover;
+mod recover_after_failover;
 mod remove_node;
 mod replace_node;
 mod replicate;
@@ -74,6 +75,7 @@ operations![
     move_data,
     push,
     recover,
+    recover_after_failover,
     remove_node,
     replace_node,
     replicate,

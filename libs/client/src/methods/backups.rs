@@ -72,6 +72,11 @@ impl Download {
         self.contents.apps_without_backup()
     }
 
+    /// The apps whose databases could not archive their latest writes for this backup.
+    pub fn apps_with_unarchived_writes(&self) -> Vec<String> {
+        self.contents.apps_with_unarchived_writes()
+    }
+
     /// The next bytes, checked as far as they go; `None` at the end, where [`Download::finish`] tells whether all is
     /// there.
     pub async fn next(&mut self) -> Result<Option<Vec<u8>>, Error> {

@@ -149,6 +149,10 @@ pub struct AddonOptions {
     /// How many days back PostgreSQL can be recovered to any time; 0 turns that off. Default for a new add-on: 7.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery_days: Option<u32>,
+    /// Sets the maximum size of an existing add-on's WAL archive. If omitted, the limit stays. Responses show it as
+    /// `archive_budget` in the list of backups.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive_budget_mib: Option<u32>,
     /// 3 replicates a managed PostgreSQL server, and 1 returns to a single server.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub replicas: Option<u32>,

@@ -72,7 +72,19 @@ pub struct Backups {
     /// The time to which the current or last restore recovers the database.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recovered_to: Option<Time>,
-    /// The space that all backups take in the cluster, in bytes. Incremental backups share most of it.
+    /// Where the replay of that recovery has ended, as the database reports it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub recovery_details: Option<String>,
+    /// The time of the last archived write that this recovery could not reach, because the archive has a gap.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unrecovered_until: Option<Time>,
+    /// The size of the archived write-ahead log, in bytes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_size: Option<u64>,
+    /// The limit for `archive_size`, if there is one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub archive_budget: Option<u64>,
+    /// The space that all backups and the archived log take in the cluster, in bytes. Incremental backups share most of it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stored_size: Option<u64>,
 }
@@ -132,7 +144,8 @@ pub struct Backup {
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
 #[schema(as = AppBackupVerification)]
 pub struct Verification {
-    /// `verified`, `failed`, or `skipped` if the test is not possible.
+    /// `verified`; `skipped` if the test is not possible; `failed` if the backup does not restore; `corrupt` if it restores
+    /// corrupt data; or `replay_stopped` if not all of its archived log replays.
     pub outcome: String,
     /// A summary of the restored data, or the reason for another outcome.
     pub details: String,

@@ -72,6 +72,8 @@ pub enum Report {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
+            // A shorter period releases archived WAL.
+            Command::Configure { options, .. } if options.recovery_days.is_some() => DiskEffect::Frees,
             Command::Add { .. }
             | Command::AddAndDeploy { .. }
             | Command::Configure { .. }

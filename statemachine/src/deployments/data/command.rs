@@ -1,6 +1,9 @@
 use super::draft::Draft;
 use super::types::*;
-use super::{BackupCommand, DIRECTORIES_FEATURE_LEVEL, DirectoryCommand, Event, backups};
+use super::{
+    ArchiveCommand, BackupCommand, DIRECTORIES_FEATURE_LEVEL, DirectoryCommand, Event, Layout, VerifyOutcome,
+    backups,
+};
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{Accepted, Context, Decision, DiskEffect, NodeId, Properties, Stop, View};
 use crate::deployments::apps::{self, Name};
@@ -50,11 +53,17 @@ pub enum Command {
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
+            Command::Gone { .. }
+            | Command::GiveUp { .. }
+            | Command::CheckUnused { .. }
+            | Command::Directories {
+                command: DirectoryCommand::Archive(ArchiveCommand::Expire | ArchiveCommand::SetBudget { .. }),
+                ..
+            } => DiskEffect::Frees,
             Command::Found { .. }
             | Command::Await { .. }
             | Command::Backups { .. }
             | Command::Directories { .. } => DiskEffect::Keeps,
-            Command::Gone { .. } | Command::GiveUp { .. } | Command::CheckUnused { .. } => DiskEffect::Frees,
         }
     }
 
@@ -70,7 +79,18 @@ impl Properties for Command {
             Command::Backups { .. } => PROCESSES_FEATURE_LEVEL,
             Command::CheckUnused { .. }
             | Command::Directories {
-                command: DirectoryCommand::ChooseNode { .. } | DirectoryCommand::Cancel { .. },
+                command:
+                    DirectoryCommand::ChooseNode { .. }
+                    | DirectoryCommand::Cancel { .. }
+                    | DirectoryCommand::Archive(_)
+                    | DirectoryCommand::AddBackup {
+                        layout: Layout::LocatedBase { .. },
+                        ..
+                    }
+                    | DirectoryCommand::FinishVerification {
+                        outcome: VerifyOutcome::Corrupt | VerifyOutcome::ReplayStopped,
+                        ..
+                    },
                 ..
             } => super::SAFEGUARDS_FEATURE_LEVEL,
             Command::Directories { .. } => DIRECTORIES_FEATURE_LEVEL,
@@ -205,6 +225,13 @@ pub enum Refusal {
         "cannot cancel operation {operation} at this step; wait for its outcome with `onward operation wait {operation}`"
     )]
     NotCancelable { operation: operations::Id },
+    #[error("app `{app}` has no WAL archive; only a managed PostgreSQL server has one, once it is ready")]
+    NoArchive { app: Name },
+    #[error(
+        "the WAL archive of app `{app}` has reached its budget, and continues after the next backup; to raise the budget, use \
+         `onward addon set --archive-budget`"
+    )]
+    ArchiveFull { app: Name },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -2,7 +2,7 @@
 
 use super::directories::*;
 use super::draft::{Draft, Verdict};
-use super::{BackupCommand, Layout, WalBatch};
+use super::{ArchiveCommand, BackupCommand, Layout, WalBatch, archive};
 use super::{
     DirectoryEvent, Event, Failure, LoadOutcome, PATH_BYTES_MAX, Refusal, StartFailure, VerifyOutcome,
 };
@@ -130,6 +130,8 @@ pub enum DirectoryCommand {
     Cancel {
         operation: crate::operations::Id,
     },
+    /// From feature level 13 on.
+    Archive(ArchiveCommand),
 }
 
 impl DirectoryCommand {
@@ -156,6 +158,7 @@ impl DirectoryCommand {
                 | Recover { .. }
                 | AskForFullBackup
                 | Cancel { .. }
+                | Archive(ArchiveCommand::SetBudget { .. } | ArchiveCommand::Expire)
         )
     }
 }
@@ -236,6 +239,7 @@ impl Draft<'_> {
             DirectoryCommand::Rebuild => self.rebuild(),
             DirectoryCommand::ChooseNode { since, node } => self.choose_node(since, node),
             DirectoryCommand::Cancel { operation } => self.cancel(operation),
+            DirectoryCommand::Archive(ref command) => self.decide_archive(command),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())
@@ -379,8 +383,12 @@ impl Draft<'_> {
         if is_emptied && !was_emptied {
             self.end_generation();
         }
-        let has_alarm =
-            self.row.emptied.is_some() || self.row.failover.is_some() || self.backups.failure.is_some();
+        let archive = archive(self.view, &self.app)?;
+        let has_alarm = self.row.emptied.is_some()
+            || self.row.failover.is_some()
+            || self.backups.failure.is_some()
+            || archive.gap.is_some()
+            || archive.is_shortened;
         if is_emptied || has_alarm {
             let may_be_empty = is_emptied || self.row.may_be_empty;
             self.record(DirectoryEvent::Acknowledged { may_be_empty });

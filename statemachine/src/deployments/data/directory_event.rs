@@ -1,5 +1,6 @@
 //! Changes to the directories of an app.
 
+use super::archive::{self, ARCHIVES};
 use super::backups::{BACKUPS, backups};
 use super::directories::*;
 use super::stored::PACKS;
@@ -113,6 +114,7 @@ pub enum DirectoryEvent {
     Unshelved(Box<super::Shelf>),
     /// The data no longer has to leave its node.
     EvacuationWithdrawn,
+    Archive(super::ArchiveEvent),
 }
 
 pub(super) fn evolve(
@@ -122,6 +124,7 @@ pub(super) fn evolve(
     event: &DirectoryEvent,
 ) -> Result<(), Fault> {
     let mut row = directories(txn, app)?;
+    let chains = row.chains.len();
     match event {
         DirectoryEvent::Reported {
             store,
@@ -211,6 +214,7 @@ pub(super) fn evolve(
             row.emptied = None;
         }
         DirectoryEvent::Unshelved(shelf) => shelf.write(txn, app, &mut row),
+        DirectoryEvent::Archive(_) => {}
         DirectoryEvent::ChainClosed => row.close_chain(),
         DirectoryEvent::WalExpired { kept } => {
             delete_others(txn, app, kept)?;
@@ -342,6 +346,7 @@ pub(super) fn evolve(
             row.absence = get(txn, app)?.map(|_| Absence::NotRejoined);
         }
     }
+    archive::evolve(txn, ctx, app, event, (&row, row.chains.len() > chains))?;
     let copies = &row.copies;
     row.obsolete.retain(|id| {
         copies
@@ -355,6 +360,9 @@ pub(super) fn evolve(
         && backups(txn, app)?.kept.is_empty()
     {
         DIRECTORIES.delete(txn, app);
+        if ARCHIVES.contains(txn, app)? {
+            ARCHIVES.delete(txn, app);
+        }
     } else {
         DIRECTORIES.put(txn, app, &row);
     }

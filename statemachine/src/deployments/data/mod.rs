@@ -9,10 +9,12 @@
 //!
 //! Rows outlive their app, as its directories do.
 //!
-//! Owns the `app data`, `app backups`, `app directories`, `backup packs` and `wal batches` tables.
+//! Owns the `app data`, `app backups`, `app directories`, `backup packs`, `wal batches`, `wal segments`, `wal archives`
+//! and `wal flushes` tables.
 //! Limits: [`PACKS_MAX`], [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
 
 mod activity;
+mod archive;
 mod backups;
 mod check;
 mod command;
@@ -38,6 +40,10 @@ mod wal;
 
 pub use activity::{Activity, Work};
 pub(crate) use activity::{admits, is_reverting, may_serve_on};
+pub use archive::{
+    Archive, ArchiveCommand, ArchiveEnd, ArchiveEvent, Gap, GapCause, Position, Recovery, SEGMENT_BYTES,
+    Segment, archive, archive_end, archiving, expires_at, first_break, needs_base, pending_flush, segments,
+};
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,
 };

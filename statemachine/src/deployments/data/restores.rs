@@ -4,7 +4,7 @@ use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
     Backup, BackupCommand, BackupEvent, Base, DirectoryEvent, Event, Failure, Layout, Refusal, UPLOADED,
-    backups, is_external,
+    archive, backups, is_external,
 };
 use crate::core::{NodeId, Revision};
 use crate::files;
@@ -16,7 +16,9 @@ impl Draft<'_> {
                 self.begin_load(backup)
             }
             BackupCommand::Restore { backup: None, node }
-                if self.row.default_time(self.data.as_ref()).is_some() =>
+                if archive(self.view, &self.app)?
+                    .default_time(&self.row, self.data.as_ref())
+                    .is_some() =>
             {
                 self.begin_recovery(&self.app.clone(), None, node)
             }
@@ -180,10 +182,7 @@ impl Draft<'_> {
         let is_dump = backup.is_dump;
         let purpose = Purpose::Failover { is_dump, failover };
         self.advance(Operation::Unpack { purpose });
-        if let Some(replay) = replay {
-            self.record(DirectoryEvent::ReplayPlanned(replay));
-        }
-        Ok(())
+        replay.map_or(Ok(()), |replay| self.plan_recovery(replay, true))
     }
 
     /// The backups after `last` are of other data. Once the app has its own data again, they must still not be the default.
@@ -284,10 +283,7 @@ impl Draft<'_> {
         let mut kept = super::retained(&self.backups, &row, &self.declared()?.spec.backup, self.ctx.now);
         kept.extend(protected);
         // The automatic backup after a restore must not displace the backup that the user may try next.
-        if matches!(layout, Layout::Base { .. })
-            && self.row.last_backup.is_none()
-            && self.row.origin.is_some()
-        {
+        if layout.is_base() && self.row.last_backup.is_none() && self.row.origin.is_some() {
             kept.extend(self.backups.kept.iter().map(|backup| backup.number));
         }
         let older = self.backups.kept.iter().rev().map(|backup| backup.number);
@@ -307,6 +303,16 @@ impl Draft<'_> {
                 requested,
                 from,
             })),
+            (&Layout::LocatedBase { from, end }, Some(requested)) => {
+                self.add_base(
+                    Base {
+                        backup,
+                        requested,
+                        from,
+                    },
+                    end,
+                )?;
+            }
             (Layout::Incremental { packs }, _) => {
                 for pack in packs {
                     if files::held(self.view, &super::holder(&self.app, *pack))?.is_empty() {

@@ -4,8 +4,8 @@ use super::backups::BACKUPS;
 use super::stored::PACKS;
 use super::wal::WAL;
 use super::{
-    Backup, BackupEvent, Backups, Directories, DirectoryEvent, Emptied, Event, Identity, Order, WalBatch,
-    backups, directories,
+    Archive, Backup, BackupEvent, Backups, Directories, DirectoryEvent, Emptied, Event, Identity, Order,
+    WalBatch, archive, backups, directories,
 };
 use crate::core::{Fault, Range, Txn, View};
 use crate::deployments::apps::Name;
@@ -21,6 +21,7 @@ pub struct Shelf {
     /// By revision.
     wal: Vec<(u64, WalBatch)>,
     row: Directories,
+    pub(super) archive: Archive,
 }
 
 impl Shelf {
@@ -37,6 +38,7 @@ impl Shelf {
             packs: packs.map(|((_, backup), packs)| (backup, packs)).collect(),
             wal: wal.map(|((_, at), batch)| (at, batch)).collect(),
             row: directories(view, app)?,
+            archive: archive(view, app)?,
         }))
     }
 

@@ -23,6 +23,14 @@ pub enum Layout {
     Base { from: Millis },
     /// Its file is an index of chunks in these packs.
     Incremental { packs: Vec<Digest> },
+    /// As [`Layout::Base`], with the last WAL file that it contains. From feature level 13 on.
+    LocatedBase { from: Millis, end: super::Position },
+}
+
+impl Layout {
+    pub fn is_base(&self) -> bool {
+        matches!(self, Layout::Base { .. } | Layout::LocatedBase { .. })
+    }
 }
 
 /// The files that a node needs for the backup or the restore in progress, beside the restored backup's own.

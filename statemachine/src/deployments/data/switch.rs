@@ -108,7 +108,7 @@ impl Draft<'_> {
     pub(super) fn use_copy(&mut self, id: Uuid) -> Verdict {
         let copy = self.copy(id)?;
         if self.row.is_current(id) && self.row.problem().is_none() {
-            return Ok(());
+            return self.accept_older_data();
         }
         if copy.observed.is_empty
             || copy.order == Some(Order::Delete)

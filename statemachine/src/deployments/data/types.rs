@@ -40,4 +40,7 @@ pub(crate) const TABLES: Tables = &[
     &super::directories::DIRECTORIES,
     &super::stored::PACKS,
     &super::wal::WAL,
+    &super::archive::ARCHIVES,
+    &super::archive::SEGMENTS,
+    &super::archive::FLUSHES,
 ];

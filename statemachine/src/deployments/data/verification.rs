@@ -22,6 +22,7 @@ pub struct Verifying {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VerifyOutcome {
     Verified,
+    /// The backup does not restore. No other outcome withdraws it.
     Failed,
     /// The hook cannot test this backup here.
     Skipped,
@@ -29,6 +30,10 @@ pub enum VerifyOutcome {
     Interrupted,
     /// The hook that the add-on runs has no `verify`.
     Unsupported,
+    /// The backup restores, but its indexes or tables are corrupt, as those of the live database may be.
+    Corrupt,
+    /// The backup restores, but not all of its WAL replays.
+    ReplayStopped,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,14 +77,17 @@ impl Directories {
             VerifyOutcome::Interrupted => return,
             VerifyOutcome::Skipped | VerifyOutcome::Unsupported
                 if self.verifications.get(&backup).is_some_and(|it| {
-                    matches!(it.outcome, VerifyOutcome::Verified | VerifyOutcome::Failed)
+                    !matches!(it.outcome, VerifyOutcome::Skipped | VerifyOutcome::Unsupported)
                 }) =>
             {
                 return;
             }
-            VerifyOutcome::Skipped | VerifyOutcome::Unsupported => {}
-            VerifyOutcome::Failed if self.last_verified().is_some_and(|(newer, _)| newer > backup) => {}
-            VerifyOutcome::Failed => self.unrestorable = self.unrestorable.max(Some(backup)),
+            VerifyOutcome::Skipped | VerifyOutcome::Unsupported | VerifyOutcome::ReplayStopped => {}
+            VerifyOutcome::Failed | VerifyOutcome::Corrupt
+                if self.last_verified().is_some_and(|(newer, _)| newer > backup) => {}
+            VerifyOutcome::Failed | VerifyOutcome::Corrupt => {
+                self.unrestorable = self.unrestorable.max(Some(backup));
+            }
             VerifyOutcome::Verified => {
                 self.unrestorable = self.unrestorable.filter(|failed| *failed > backup);
             }

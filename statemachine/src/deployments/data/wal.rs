@@ -4,8 +4,8 @@
 
 use super::draft::{Draft, Verdict};
 use super::{
-    Backups, Directories, DirectoryEvent, Identity, Refusal, SAFEGUARDS_FEATURE_LEVEL, UPLOADED, backups,
-    directories, is_external,
+    ArchiveEvent, Backups, Directories, DirectoryEvent, Identity, Refusal, SAFEGUARDS_FEATURE_LEVEL,
+    UPLOADED, archive, backups, directories, is_external,
 };
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, NodeId, Range, Revision, Table, Txn, View};
@@ -17,7 +17,7 @@ use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-const DAY_MS: u64 = 24 * 3_600_000;
+pub(super) const DAY_MS: u64 = 24 * 3_600_000;
 
 /// WAL files that a node has archived together, as a tar archive among the cluster's files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,7 +104,7 @@ impl Directories {
         chain.bases.iter().filter(|base| !self.has_failed(base.backup))
     }
 
-    fn period(&self, chain: &Chain) -> Option<(Millis, Millis)> {
+    pub(super) fn period(&self, chain: &Chain) -> Option<(Millis, Millis)> {
         let from = self.usable_bases(chain).next()?.from;
         (from <= chain.until).then_some((from, chain.until))
     }
@@ -122,16 +122,21 @@ impl Directories {
         self.current.or(self.rebuilding)
     }
 
-    fn current_chain(&self) -> Option<&Chain> {
+    pub(super) fn current_chain(&self) -> Option<&Chain> {
         self.chains
             .last()
             .filter(|chain| chain.directory.map(|it| it.generation) == self.lineage().map(|it| it.generation))
     }
 
+    /// The chain that the next WAL of the current data continues.
+    pub fn growing_chain(&self) -> Option<&Chain> {
+        self.current_chain().filter(|it| !it.is_closed)
+    }
+
     /// Since when WAL has been archived that no backup can replay.
     pub fn lacks_base_since(&self) -> Option<Millis> {
-        self.current_chain()
-            .filter(|it| it.bases.is_empty() && !it.is_closed)
+        self.growing_chain()
+            .filter(|it| it.bases.is_empty())
             .map(|it| it.began_at)
     }
 
@@ -165,13 +170,13 @@ impl Directories {
             backups
                 .kept
                 .iter()
-                .any(|it| it.is_dump && it.node != UPLOADED && it.at >= since)
+                .any(|it| it.is_dump && it.node != UPLOADED && it.at > since)
         })
     }
 
     /// The chain to which WAL and bases are added, which begins now if there is none.
     pub(super) fn open_chain(&mut self, revision: Revision, now: Millis) -> &mut Chain {
-        if self.current_chain().is_none_or(|chain| chain.is_closed) {
+        if self.growing_chain().is_none() {
             self.chains.push(Chain {
                 directory: self.lineage(),
                 first: revision,
@@ -197,7 +202,22 @@ impl Directories {
 
 /// How to recover the data of `source` to a time, or to its latest archived state. `None` if the archive does not cover that.
 pub fn plan_replay(view: &dyn View, source: &Name, target: Option<Millis>) -> Result<Option<Replay>, Fault> {
-    let row = directories(view, source)?;
+    let mut row = directories(view, source)?;
+    let planned = plan_on(view, source, &row, target)?;
+    if planned.is_some() || target.is_none() || system::gate(view)?.feature_level < SAFEGUARDS_FEATURE_LEVEL {
+        return Ok(planned);
+    }
+    // A user may still try a base that has failed its verification.
+    row.verifications.clear();
+    plan_on(view, source, &row, target)
+}
+
+fn plan_on(
+    view: &dyn View,
+    source: &Name,
+    row: &Directories,
+    target: Option<Millis>,
+) -> Result<Option<Replay>, Fault> {
     let covers = |chain: &&Chain| {
         row.period(chain)
             .is_some_and(|(from, until)| (Some(from)..=Some(until)).contains(&target))
@@ -255,74 +275,47 @@ pub(super) fn delete_others(txn: &mut Txn<'_>, app: &Name, chains: &[Chain]) -> 
 }
 
 impl Draft<'_> {
+    /// Accepts a batch whose files are unknown.
     pub(super) fn archive_wal(&mut self, directory: Identity, batch: WalBatch) -> Verdict {
-        // Data that is on trial may yet be discarded.
-        if self.declared()?.deleting || !self.has_directory(directory)? || self.row.previous().is_some() {
-            return self.refuse(|app| Refusal::Restoring { app });
-        }
-        // A server that stops archiving still delivers its last file, which must not begin a chain.
-        if self.recovery_days(addons::Configuration::wanted)? > 0 {
-            self.record(DirectoryEvent::WalArchived(batch));
-        } else if self.row.chains.last().is_some_and(|it| !it.is_closed) {
-            self.record(DirectoryEvent::ChainClosed);
+        if self.admit_wal(directory)?.is_some() {
+            self.store_wal(&archive(self.view, &self.app)?, batch)?;
+            if self.has_level(SAFEGUARDS_FEATURE_LEVEL)? {
+                self.record_archive(ArchiveEvent::Unproven);
+            }
         }
         Ok(())
     }
 
-    /// Whether a directory has the app's current data: its own, or that of another member of its database.
-    fn has_directory(&self, directory: Identity) -> Result<bool, Fault> {
+    /// The member whose directory has the WAL. `None` if the WAL is not wanted.
+    pub(super) fn admit_wal(&mut self, directory: Identity) -> Verdict<Option<Name>> {
+        let is_deleting = self.declared()?.deleting;
+        let member = self.member_with(directory)?;
+        // Data that is on trial may yet be discarded.
+        if is_deleting || member.is_none() || self.row.previous().is_some() {
+            return self.refuse(|app| Refusal::Restoring { app });
+        }
+        // A server that stops archiving still delivers its last file, which must not begin a chain.
+        if self.wants_archive()? {
+            return Ok(member);
+        }
+        if self.row.chains.last().is_some_and(|it| !it.is_closed) {
+            self.record(DirectoryEvent::ChainClosed);
+        }
+        Ok(None)
+    }
+
+    /// The app whose directory has the current data: this one, or another member of its database.
+    fn member_with(&self, directory: Identity) -> Result<Option<Name>, Fault> {
         if let Some((_, group)) = addons::replication::group_of(self.view, &self.app)?
             && self.row.replaced < group.formed
         {
-            for member in &group.members {
-                if directories(self.view, member)?.current == Some(directory) {
-                    return Ok(true);
+            for member in group.members {
+                if directories(self.view, &member)?.current == Some(directory) {
+                    return Ok(Some(member));
                 }
             }
         }
-        Ok(self.row.current == Some(directory))
-    }
-
-    fn recovery_days(&self, options: fn(&addons::Configuration) -> &addons::Options) -> Result<u32, Fault> {
-        let configuration = match addons::served_by(self.view, &self.app)? {
-            Some(id) => addons::configuration(self.view, &id)?,
-            None => addons::Configuration::default(),
-        };
-        Ok(options(&configuration)
-            .recovery_days
-            .unwrap_or(addons::RECOVERY_DAYS))
-    }
-
-    /// Drops what no recovery to the add-on's last `recovery_days` needs, and returns the remaining chains.
-    pub(super) fn expire_wal(&mut self) -> Verdict<Vec<Chain>> {
-        let days = self.recovery_days(|it| &it.applied)?;
-        let horizon = Millis(self.ctx.now.0.saturating_sub(u64::from(days) * DAY_MS));
-        let open = self
-            .row
-            .current_chain()
-            .filter(|it| !it.is_closed)
-            .map(|it| it.last);
-        let mut chains = self.row.chains.clone();
-        chains
-            .retain(|it| days > 0 && (Some(it.last) == open || (it.until > horizon && !it.bases.is_empty())));
-        for chain in &mut chains {
-            let oldest = chain
-                .bases
-                .iter()
-                .rposition(|it| it.from <= horizon && !self.row.has_failed(it.backup));
-            chain.bases.drain(..oldest.unwrap_or(0));
-            let base = if mutant::on(Mutant::WalExpiresEarly) {
-                chain.bases.last()
-            } else {
-                chain.bases.first()
-            };
-            let needed = base.map(|it| it.requested).or(self.backups.asked);
-            chain.first = chain.first.max(needed.unwrap_or_default());
-        }
-        if chains != self.row.chains {
-            self.record(DirectoryEvent::WalExpired { kept: chains.clone() });
-        }
-        Ok(chains)
+        Ok((self.row.current == Some(directory)).then(|| self.app.clone()))
     }
 
     /// The base backup of another app must have been added to this app's backups.
@@ -346,7 +339,6 @@ impl Draft<'_> {
             return self.refuse(|app| Refusal::BackupNotFound { app });
         };
         self.begin_restore(Some(base.number), node)?;
-        self.record(DirectoryEvent::ReplayPlanned(replay));
-        Ok(())
+        self.plan_recovery(replay, target.is_none())
     }
 }

@@ -84,7 +84,8 @@ pub(super) fn config(group: &Group, options: &Options) -> String {
     let mut parameters = json!({
         "max_locks_per_transaction": 256,
         // After a failover, the new primary archives these again.
-        "wal_keep_size": "256MB",
+        // A new primary archives from there what the former one had not.
+        "wal_keep_size": "1GB",
     });
     for name in SHARED_SETTINGS {
         if let Some(value) = options.settings.get(name) {

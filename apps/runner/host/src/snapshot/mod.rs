@@ -233,7 +233,10 @@ pub fn extract(archive: &Path, name: &Path, to: &mut File) -> io::Result<()> {
             return io::copy(&mut entry, to).map(drop);
         }
     }
-    Err(io::Error::other(format!("the archive has no {}", name.display())))
+    Err(io::Error::new(
+        io::ErrorKind::InvalidData,
+        format!("the archive has no {}", name.display()),
+    ))
 }
 
 pub(crate) fn open(path: &Path) -> io::Result<File> {

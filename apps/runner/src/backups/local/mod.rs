@@ -20,7 +20,7 @@ use onward_runner_host::data::{Content, Store};
 use onward_runner_host::wal::{self, Batch};
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::WalBatch;
+use onward_statemachine::deployments::data::{Position, Segment, WalBatch};
 use onward_statemachine::files::Digest;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -62,12 +62,26 @@ impl Copier for LocalCopier {
         Box::pin(self.run_dump(id, command))
     }
 
-    fn load<'a>(&'a self, id: &'a InstanceId, command: &'a str) -> BoxFuture<'a, Result<(), Failure>> {
-        Box::pin(async move { self.run_beside(id, command, "+e").await.map(drop) })
+    fn load<'a>(
+        &'a self,
+        id: &'a InstanceId,
+        command: &'a str,
+    ) -> BoxFuture<'a, Result<Option<String>, Failure>> {
+        Box::pin(self.run_beside(id, command, "+e"))
     }
 
     fn consistent_at(&self, app: &Name) -> Option<Millis> {
         wal::consistent_at(&self.store.of(app))
+    }
+
+    fn end_of_base<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<Position>> {
+        let directory = self.store.of(app);
+        Box::pin(blocking(move || wal::end_of_base(&directory)))
+    }
+
+    fn newest_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<Segment>> {
+        let directory = self.store.of(app);
+        Box::pin(blocking(move || wal::newest(&directory)))
     }
 
     fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, Archive> {
@@ -111,29 +125,35 @@ impl Copier for LocalCopier {
         })
     }
 
-    fn store_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, Option<StoredWal>> {
+    fn has_spooled_wal<'a>(&'a self, app: &'a Name) -> Copying<'a, bool> {
+        let directory = self.store.of(app);
+        Box::pin(blocking(move || wal::has_spooled(&directory)))
+    }
+
+    fn store_wal<'a>(&'a self, app: &'a Name, end: Option<Segment>) -> Copying<'a, Option<StoredWal>> {
         Box::pin(async move {
             let (store, name, file) = (self.store.clone(), app.clone(), self.scratch.file());
             let packed = blocking(move || {
-                if Batch::next(&store.of(&name))?.is_none() {
-                    return Ok(None);
-                }
                 // The identity comes first: if a restore switches directories meanwhile, the report is refused.
-                let identity = in_place(&store.directories(&name)?).and_then(|it| it.identity());
-                match identity.zip(Batch::next(&store.of(&name))?) {
-                    Some((identity, batch)) => Ok(Some((identity, batch.pack(&file.0)?, batch, file))),
-                    None => Ok(None),
-                }
+                let Some(identity) = in_place(&store.directories(&name)?).and_then(|it| it.identity()) else {
+                    return Ok(None);
+                };
+                let batch = Batch::pack(&store.of(&name), end, &file.0)?;
+                Ok(batch.map(|batch| (identity, batch, file)))
             });
-            let Some((directory, until, spooled, file)) = packed.await? else {
+            let Some((directory, packed, file)) = packed.await? else {
                 return Ok(None);
             };
             let (digest, size) = self.add(&file).await?;
             Ok(Some(StoredWal {
                 directory,
-                batch: WalBatch { digest, until },
+                batch: WalBatch {
+                    digest,
+                    until: packed.until,
+                },
+                segments: packed.segments.clone(),
                 size,
-                delete: Box::pin(blocking(move || spooled.delete())),
+                delete: Box::pin(blocking(move || packed.delete())),
             }))
         })
     }

@@ -45,7 +45,7 @@ function verified({ verification }) {
   if (!verification) return undefined;
   const { outcome, details, at } = verification;
   if (outcome === "verified") return state([when(at), `: ${details}`], "well");
-  return state(prose(`${outcome}: ${details}`), outcome === "failed" ? "bad" : "fair");
+  return state(prose(`${outcome}: ${details}`), outcome === "skipped" ? "fair" : "bad");
 }
 
 /** @type {Tab} */

@@ -2,11 +2,17 @@
 //!
 //! The directory is the app's, so no link in it is followed to read or write a file.
 
+mod batch;
+mod files;
+
+pub use batch::{Batch, has_spooled};
+pub use files::{end_of_base, in_batch, newest};
+
 use crate::snapshot::open;
 use onward_statemachine::Millis;
 use std::collections::BTreeSet;
 use std::fs::{self, File, Metadata};
-use std::io::{self, Read};
+use std::io;
 use std::os::fd::AsRawFd;
 use std::os::unix::fs::{MetadataExt, lchown};
 use std::path::{Path, PathBuf};
@@ -14,13 +20,12 @@ use std::time::{Duration, SystemTime};
 
 /// Where the hook puts complete WAL files. A file's modification time is its last record's time.
 const SPOOL: &str = "wal";
+const WAL_DIRECTORY: &str = "postgres/data/pg_wal";
 /// Has a `.ready` file for each WAL file that the hook has yet to put there.
 const STATUS: &str = "postgres/data/pg_wal/archive_status";
 const STANDBY_SIGNAL: &str = "postgres/data/standby.signal";
 /// The hook writes this file when a backup that WAL can advance is consistent.
 const BASE_MARKER: &str = "backup/consistent";
-const BATCH_FILES_MAX: usize = 16;
-const FILE_BYTES_MAX: u64 = 1 << 30;
 
 /// Rounds up, so that a recovery to this time includes the last write.
 fn modified(about: &Metadata) -> Option<Millis> {
@@ -62,58 +67,43 @@ pub fn backlog(data: &Path) -> Duration {
         .unwrap_or_default()
 }
 
-/// The oldest files in the spool.
-pub struct Batch {
-    /// Keeps `paths` valid, even if the directory is renamed.
-    _directory: File,
-    paths: Vec<PathBuf>,
+/// An open directory, which may be renamed meanwhile.
+struct Directory(File);
+
+impl Directory {
+    /// `None` if the data directory has no such path.
+    fn find(data: &Path, path: &str) -> io::Result<Option<Directory>> {
+        let mut found = existing(open(data))?.map(Directory);
+        for name in path.split('/') {
+            found = found.map_or(Ok(None), |parent| parent.open(name))?.map(Directory);
+        }
+        Ok(found)
+    }
+
+    fn path(&self) -> PathBuf {
+        PathBuf::from(format!("/proc/self/fd/{}", self.0.as_raw_fd()))
+    }
+
+    fn open(&self, name: &str) -> io::Result<Option<File>> {
+        existing(open(&self.path().join(name)))
+    }
+
+    fn names(&self) -> io::Result<BTreeSet<String>> {
+        let entries = fs::read_dir(self.path())?;
+        entries
+            .map(|it| Ok(it?.file_name().to_string_lossy().into_owned()))
+            .collect()
+    }
+
+    fn delete(&self, name: &str) -> io::Result<()> {
+        existing(fs::remove_file(self.path().join(name))).map(drop)
+    }
 }
 
-impl Batch {
-    pub fn next(data: &Path) -> io::Result<Option<Batch>> {
-        let directory = match open(&data.join(SPOOL)) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened?,
-        };
-        let entries = fs::read_dir(format!("/proc/self/fd/{}", directory.as_raw_fd()))?;
-        let all = entries
-            .map(|entry| Ok(entry?.path()))
-            .collect::<io::Result<BTreeSet<_>>>()?;
-        let complete = all
-            .into_iter()
-            .filter(|path| path.extension().is_some_and(|it| it == "gz"));
-        let paths = Vec::from_iter(complete.take(BATCH_FILES_MAX));
-        Ok((!paths.is_empty()).then_some(Batch {
-            _directory: directory,
-            paths,
-        }))
-    }
-
-    /// Writes a tar archive, and returns the time of the last record.
-    pub fn pack(&self, to: &Path) -> io::Result<Millis> {
-        let mut archive = tar::Builder::new(File::create(to)?);
-        let mut until = Millis(0);
-        for path in &self.paths {
-            let file = open(path)?;
-            let about = file.metadata()?;
-            let name = path.file_name().unwrap_or_default();
-            if !about.is_file() || about.len() > FILE_BYTES_MAX {
-                return Err(io::Error::other(format!(
-                    "{SPOOL}/{} is not a WAL file",
-                    name.display()
-                )));
-            }
-            let mut header = tar::Header::new_gnu();
-            header.set_size(about.len());
-            header.set_mode(0o600);
-            archive.append_data(&mut header, name, file.take(about.len()))?;
-            until = until.max(modified(&about).unwrap_or_default());
-        }
-        archive.finish().map(|()| until)
-    }
-
-    pub fn delete(self) -> io::Result<()> {
-        self.paths.iter().try_for_each(fs::remove_file)
+fn existing<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
     }
 }
 
