@@ -70,7 +70,7 @@ fn a_database_that_is_behind_its_archive_starts_only_after_a_recovery() {
     stop();
     fs::remove_dir_all(&data).expect("writable");
     fs::rename(&snapshot, &data).expect("writable");
-    cluster.cli(&["app", "start", &service, "--no-wait"]);
+    told(&cluster, &format!("app start {service}"));
     eventually("an alarm explains the outage", || {
         alarms(&cluster).contains("lacks writes that it has archived")
     });

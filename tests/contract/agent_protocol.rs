@@ -35,6 +35,7 @@ fn the_agent_protocol_reference_is_current() {
         onward_runner_git::Login,
         onward_runner_git::MirrorContents,
         certificates::Challenge,
+        deployments::data::ArchiveEnd,
         deployments::data::NodeRecord,
         deployments::instances::Active,
         upgrades::Order,

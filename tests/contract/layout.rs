@@ -7,7 +7,7 @@ use serde::de::{
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Enough to reach every variant, as each enum takes its variants in turn.
-const ROUNDS: usize = 3000;
+const ROUNDS_MAX: usize = 50_000;
 
 #[derive(Default)]
 pub struct Layouts {
@@ -19,18 +19,17 @@ pub struct Layouts {
 
 impl Layouts {
     pub fn add<T: DeserializeOwned>(&mut self) {
-        for _ in 0..ROUNDS {
+        for _ in 0..ROUNDS_MAX {
             let mut shapes = Vec::new();
             let made = T::deserialize(Tracer(self, &mut shapes));
             made.unwrap_or_else(|error| {
                 panic!("{} rejects a made-up value: {error}", std::any::type_name::<T>())
             });
+            if self.visits.values().flatten().all(|count| *count > 0) {
+                return;
+            }
         }
-        assert!(
-            self.visits.values().flatten().all(|count| *count > 0),
-            "{:?}",
-            self.visits
-        );
+        panic!("some variants were not reached: {:?}", self.visits);
     }
 }
 
