@@ -82,6 +82,7 @@ pub(crate) fn kind_name(kind: Kind) -> &'static str {
         Kind::Removal => "removal",
         Kind::SiteSwitch => "site_switch",
         Kind::Purge => "purge",
+        Kind::Upgrade => "upgrade",
     }
 }
 

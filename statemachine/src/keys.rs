@@ -433,3 +433,5 @@ pub const WAL_ARCHIVES: u8 = 0xd5;
 pub const WAL_SEGMENTS: u8 = 0xd6;
 /// The databases that are to archive their latest writes, by app.
 pub const WAL_FLUSHES: u8 = 0xd7;
+/// The major versions of a database's former directories and backups, by app.
+pub const DATA_VERSIONS: u8 = 0xd8;

@@ -2,8 +2,9 @@
 
 use super::backups::{build_image, cluster_with};
 use super::postgres::sql;
+use super::recovery::now;
 use super::replicas;
-use crate::running::told;
+use crate::running::{json, told};
 use crate::support::engine::Engine;
 use crate::support::{Cluster, command::said};
 use std::process::Command;
@@ -73,16 +74,37 @@ fn check_upgrade(cluster: &Cluster, [old_flags, new_flags]: [&str; 2]) {
         "shop",
         "DROP VIEW obsolete; INSERT INTO orders VALUES (2)",
     );
+    sql(cluster, "shop", "CREATE TABLE logged AS SELECT 5 AS n");
+    let before = now(cluster);
+    sql(cluster, "shop", "DROP TABLE logged");
     said(&upgrade(&format!("17 {new_flags}")));
     sql(cluster, "shop", "INSERT INTO orders VALUES (4)");
     assert_eq!(state(), "17|7|Asia/Tokyo");
+    assert!(told(cluster, "operation list").contains("upgrade"));
     assert!(told(cluster, "addon verify shop postgres").contains("PostgreSQL 17"));
 
+    let listed = || json(cluster, "addon list shop")["addons"][0]["options"]["version"].take();
+    told(cluster, "addon restore shop postgres --undo --yes");
+    assert_eq!(
+        (state(), listed()),
+        (format!("{old}|3|Asia/Tokyo"), old.clone().into())
+    );
+    said(&upgrade("17 --use-old-data"));
+    assert_eq!((state(), listed()), ("17|7|Asia/Tokyo".to_owned(), "17".into()));
     assert!(!upgrade(&format!("{old} {old_flags}")).status.success());
-    said(&upgrade(&format!("{old} --use-old-data {old_flags}")));
-    assert_eq!(state(), format!("{old}|3|Asia/Tokyo"));
+
+    // A time before the upgrade stays recoverable.
+    told(
+        cluster,
+        &format!("addon restore shop postgres --to {before} --yes"),
+    );
+    assert_eq!(
+        (sql(cluster, "shop", "SELECT n FROM logged"), listed()),
+        ("5".to_owned(), old.clone().into())
+    );
     assert!(!upgrade(&format!("{old} --delete-old-data")).status.success());
     said(&upgrade("17 --delete-old-data"));
+    assert!(!upgrade("17 --use-old-data").status.success());
 }
 
 #[test]

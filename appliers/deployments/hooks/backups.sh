@@ -23,21 +23,26 @@ has_memory() {
 
 size_of() { du -sk "$1" 2>/dev/null | awk '{ size = $1 } END { printf "%.0f", size }'; }
 
+is_backup() { [ "$ADDON_MODE:${ADDON_PURPOSE:-}" = managed:backup ]; }
+
 wants_physical_backup() {
-    [ "$ADDON_MODE:${ADDON_PURPOSE:-}" = managed:backup ] || return 1
+    is_backup || return 1
     has_space $((2 * $(size_of "$state/data"))) && return
     echo "warning: taking a dump, because a physical backup requires twice the database's size plus 1 GiB of free space" >&2
     return 1
 }
 
+# $1 is the function that writes the files, by default `copy_data`.
+# shellcheck disable=SC2120 # not every hook passes one
 print_physical_backup() {
     create_work_directory
     echo "$ADDON_NAME" >"$work/onward-physical-${state##*/}"
-    copy_data "$work/files"
+    "${1:-copy_data}" "$work/files"
     tar -c -C "$work" "onward-physical-${state##*/}" files
 }
 
-# Creates the server's data from the physical backup that a restore has put into a new $DATA_DIR, if there is one.
+# Creates the server's data from the physical backup that a restore has put into a new $DATA_DIR, if there is one. After an
+# interruption, it starts again.
 unpack() {
     if [ -d "$state/data" ] || ! is_physical "$DATA_DIR/backup/dump"; then return 0; fi
     rm -rf "$state/unpacked" "$state/data.new"
@@ -45,15 +50,14 @@ unpack() {
     tar -x --no-same-owner -C "$state/unpacked" <"$DATA_DIR/backup/dump"
     extract_data "$state/unpacked/files" "$state/data.new"
     rm -r "$state/unpacked"
-    touch "$state/from-backup"
     sync -f "$state"
     mv "$state/data.new" "$state/data"
 }
 
 # As `receive_dump`, but also accepts a physical backup. Exits if the server has already started from that backup.
 receive_backup() {
-    if [ "${ADDON_PURPOSE:-}" = backup ] && [ -e "$state/from-backup" ]; then
-        rm "$state/from-backup"
+    # shellcheck disable=SC3013 # dash and BusyBox have -ef
+    if is_backup && [ "${ADDON_START:-}" != open ] && [ /dev/stdin -ef "$DATA_DIR/backup/dump" ] && is_physical "$DATA_DIR/backup/dump"; then
         finish_restore
         exit 0
     fi
@@ -76,8 +80,8 @@ scratch_port=0
 # Replaces this shell with the hook, for the scratch server. It has the default settings, which need little memory.
 exec_in_scratch() {
     DATA_DIR=$scratch HOST=127.0.0.1 PORT=$scratch_port ADDON_HOST=127.0.0.1 ADDON_PORT=$scratch_port ADDON_MODE=managed \
-        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' ADDON_ARCHIVE='' ADDON_GROUP='' SCRATCH_PID=$scratch_pid \
-        exec nice setpriv --pdeathsig TERM "$0" "$@" 7<&-
+        ADDON_NAME=$scratch_name ADDON_MEMORY_MIB='' ADDON_SETTINGS='' ADDON_ARCHIVE='' ADDON_GROUP='' ADDON_START=initialize \
+        ADDON_UPGRADE_TO='' SCRATCH_PID=$scratch_pid exec nice setpriv --pdeathsig TERM "$0" "$@" 7<&-
 }
 
 in_scratch() (exec_in_scratch "$@")

@@ -121,7 +121,7 @@ lock_restore() {
 # shellcheck disable=SC2120 # not every hook passes paths
 require_data() {
     [ ! -d "$state" ] || [ -x "$state" ] || fail "user $(id -un) cannot access $state; give it the owner of $DATA_DIR with chown -R"
-    [ -e "$DATA_DIR/initialized" ] || return 0
+    [ "${ADDON_START:-}" = open ] || [ -e "$DATA_DIR/initialized" ] || return 0
     [ $# -gt 0 ] || set -- data
     for essential; do
         [ -e "$state/$essential" ] ||
@@ -129,7 +129,7 @@ require_data() {
     done
 }
 
-# From now on, `require_data` applies.
+# From now on, `require_data` applies even if the cluster does not know that, as after its restore from an older backup.
 mark_initialized() { [ -e "$DATA_DIR/initialized" ] || touch "$DATA_DIR/initialized"; }
 
 # Options

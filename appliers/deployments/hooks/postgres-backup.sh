@@ -6,6 +6,8 @@
 
 archives() { [ -n "${ADDON_ARCHIVE:-}" ] && [ -n "${ADDON_NODE_ARCHIVES:-}" ]; }
 
+# Relative to $state. The WAL stays there until the restore has ended, so that a copy of the directory has the same data.
+REPLAY=../backup/replay
 # The server runs this in its data directory.
 ARCHIVE_COMMAND='sh ../archive %f'
 
@@ -99,43 +101,63 @@ finish_restore() {
     rm "$state/unlogged.dump"
 }
 
-extract_data() {
-    tar -xz --no-same-owner -C "$2" <"$1/base.tar.gz"
-    tar -x --no-same-owner -C "$2/pg_wal" -f "$1"/pg_wal.tar*
+# Creates complete data in $2, which is $state/data.new. The backup may be that of another add-on.
+extract_data() (
+    cd "$state" || exit
+    create_admin_password
+    drop_root
+    if [ -e "$1/server.sql.gz" ]; then load_server_dump "$1"; else extract_files "$1"; fi
+    source_name=$(tr -cd 'a-z0-9_' <"$1/../onward-physical-postgres")
+    {
+        echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';"
+        [ "$source_name" = "$ADDON_NAME" ] || for kind in DATABASE ROLE; do echo "ALTER $kind \"$source_name\" RENAME TO \"$ADDON_NAME\";"; done
+    } | standalone data.new || fail "$(tail -n 5 restore.log)"
+    rm -f replayed restore.log
+)
+
+extract_files() {
+    tar -xz --no-same-owner -C data.new <"$1/base.tar.gz"
+    for wal in "$1"/pg_wal.tar*; do [ ! -e "$wal" ] || tar -x --no-same-owner -C data.new/pg_wal -f "$wal"; done
     # Recovery would link to the directories of the live server.
-    [ ! -s "$2/tablespace_map" ] || fail "cannot restore a physical backup that has tablespaces"
-    cp "$1/../onward-physical-postgres" "$state/source-name"
-    # The WAL stays beside its backup until the restore has ended, so that a copy of both has the same data.
-    rm -rf "$state/replay"
-    [ ! -d "$DATA_DIR/backup/replay" ] || ln -s ../backup/replay "$state/replay"
-    # WAL does not advance these rows, so a recovery leaves unlogged tables empty, as a crash does.
-    [ ! -e "$1/unlogged.dump" ] || [ -d "$state/replay" ] || mv "$1/unlogged.dump" "$state"
-    use_server_programs "$(cat "$2/PG_VERSION")"
-    [ ! -e "$1/backup_manifest" ] || pg_verifybackup --quiet --manifest-path="$1/backup_manifest" "$2"
+    [ ! -s data.new/tablespace_map ] || fail "cannot restore a physical backup that has tablespaces"
+    use_server_programs "$(cat data.new/PG_VERSION)"
+    [ ! -e "$1/backup_manifest" ] || pg_verifybackup --quiet --manifest-path="$1/backup_manifest" data.new
+    remove_member_files data.new
+    give_to_server data.new
+    # WAL does not advance the rows of unlogged tables, so a recovery leaves them empty, as a crash does.
+    if [ -d "$REPLAY" ]; then
+        give_to_server ../backup
+        recover
+    elif [ -e "$1/unlogged.dump" ]; then
+        mv "$1/unlogged.dump" .
+    fi
 }
 
-# Runs standard input in a server without clients, after any recovery.
+# Runs standard input in a server without clients on directory $1, after any recovery.
 # shellcheck disable=SC2046 # no option contains a space
 standalone() {
-    $unprivileged setpriv --pdeathsig KILL postgres --single -D data -c exit_on_error=on -c lc_messages=C -c archive_mode=off \
+    directory=$1
+    shift
+    $unprivileged setpriv --pdeathsig KILL postgres --single -D "$directory" -c exit_on_error=on -c lc_messages=C -c archive_mode=off \
         -c hot_standby=off -c default_transaction_read_only=off -c log_min_error_statement=panic $(server_options) "$@" \
         postgres >/dev/null 2>restore.log
 }
 
 replay_wal() {
-    $unprivileged touch data/recovery.signal
+    $unprivileged touch data.new/recovery.signal
     timeline=current
-    [ ! -e "replay/$(printf %.8s "$last").history.gz" ] || timeline=$((0x$(printf %.8s "$last")))
+    [ ! -e "$REPLAY/$(printf %.8s "$last").history.gz" ] || timeline=$((0x$(printf %.8s "$last")))
     # PostgreSQL takes any status up to 125 for the end of the archive.
-    standalone -c recovery_target_timeline=$timeline -c recovery_target_action=promote "$@" \
-        -c restore_command='[ -e ../replay/%f.gz ] && { gzip -dc ../replay/%f.gz >%p && echo %f >>../replayed || exit 200; }' </dev/null
+    standalone data.new -c recovery_target_timeline=$timeline -c recovery_target_action=promote "$@" \
+        -c restore_command="[ -e ../$REPLAY/%f.gz ] && { gzip -dc ../$REPLAY/%f.gz >%p && echo %f >>../replayed || exit 200; }" </dev/null
 }
 
 recover() {
-    first=$(sed -n 's/^START WAL LOCATION.*file \(.*\))/\1/p' data/backup_label)
-    last=$(find replay/ -name '*.gz' ! -name '*.history.gz' | sed 's/^replay.//; s/.gz$//' | LC_ALL=C sort | tail -n 1)
-    if [ -s replay/target ]; then
-        time=$(cat replay/target)
+    rm -f replayed
+    first=$(sed -n 's/^START WAL LOCATION.*file \(.*\))/\1/p' data.new/backup_label)
+    last=$(find "$REPLAY" -name '*.gz' ! -name '*.history.gz' | sed 's|.*/||; s/.gz$//' | LC_ALL=C sort | tail -n 1)
+    if [ -s "$REPLAY/target" ]; then
+        time=$(cat "$REPLAY/target")
         ! replay_wal -c recovery_target_time="$(date -u -d "@${time%.*}" '+%F %T').${time#*.}+00" || { note_end && return; }
         # That is also the result if nothing was committed between the target and the end of the log.
         grep -q 'recovery ended before configured recovery target' restore.log || fail "$(tail -n 5 restore.log)"
@@ -151,19 +173,6 @@ note_end() {
     position=$(sed -n 's/.*redo done at \([0-9A-F]*.[0-9A-F]*\).*/\1/p' restore.log | tail -n 1)
     commit=$(sed -n 's/.*last completed transaction was at log time //p' restore.log | tail -n 1)
     echo "the WAL was replayed to position ${position:-unknown}${commit:+, and its last commit was at $commit}" >recovered
-}
-
-# Completes the data that `extract_data` has created. It may be that of another add-on.
-adopt_backup() {
-    [ -e source-name ] || return 0
-    [ -e data/backup_label ] || fail "the restore was interrupted; restore the backup again"
-    [ ! -d replay ] || recover
-    source_name=$(tr -cd 'a-z0-9_' <source-name)
-    {
-        echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';"
-        [ "$source_name" = "$ADDON_NAME" ] || for kind in DATABASE ROLE; do echo "ALTER $kind \"$source_name\" RENAME TO \"$ADDON_NAME\";"; done
-    } | standalone || fail "$(tail -n 5 restore.log)"
-    rm -rf source-name replay replayed restore.log
 }
 
 # Restores a backup, replays its WAL, and checks the result. Standard input has $1 bytes of tar archives with WAL files, and

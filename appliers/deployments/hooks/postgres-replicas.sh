@@ -36,18 +36,24 @@ record_group() {
     sync .
 }
 
-# Turns the data of a member, or a backup of one, into that of a single server. A standby keeps all the WAL that it has received.
+# Removes what Patroni has added to data directory $1, which may be from a backup.
+remove_member_files() {
+    # Without archive recovery, a standby would ignore the WAL of a new primary until its next restart point.
+    [ ! -e "$1/standby.signal" ] || mv "$1/standby.signal" "$1/recovery.signal"
+    # A slot would retain WAL until the disk is full.
+    rm -rf "$1"/pg_replslot/* "$1/patroni.dynamic.json" "$1"/*.conf.backup "$1/postmaster.pid"
+    [ ! -e "$1/postgresql.base.conf" ] || mv "$1/postgresql.base.conf" "$1/postgresql.conf"
+}
+
+# Turns the data of a member into that of a single server. A standby keeps all the WAL that it has received.
 leave_group() {
     [ -e group ] || [ -e data/postgresql.base.conf ] || return 0
     [ -d data ] || fail "this member of a replicated database has no data yet; restore a backup with \`onward addon restore\`"
-    # Without archive recovery, a standby would ignore the WAL of a new primary until its next restart point.
-    [ ! -e data/standby.signal ] || mv data/standby.signal data/recovery.signal
-    # A slot would retain WAL until the disk is full.
-    rm -rf data/pg_replslot/* data/patroni.dynamic.json data/*.conf.backup data/postmaster.pid patroni
-    [ ! -e data/postgresql.base.conf ] || mv data/postgresql.base.conf data/postgresql.conf
+    remove_member_files data
+    rm -rf patroni
     [ -e group ] || return 0
     echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';" |
-        standalone -c restore_command=false -c recovery_target_timeline=latest || fail "$(tail -n 5 restore.log)"
+        standalone data -c restore_command=false -c recovery_target_timeline=latest || fail "$(tail -n 5 restore.log)"
     rm -f group restore.log accept.signal
 }
 
@@ -168,7 +174,7 @@ serve_member() {
     check "$ADDON_GROUP_VERSION"
     [ "$(cat group 2>/dev/null)" = "$ADDON_GROUP" ] || join_group
     drop_root
-    [ -e "$DATA_DIR/initialized" ] || touch "$DATA_DIR/initialized"
+    mark_initialized
     prepare_archive
     if [ -d data ]; then
         [ -f data/server.crt ] || create_certificate || fail "openssl cannot create a TLS certificate for the server"

@@ -58,6 +58,8 @@ pub(crate) struct App {
     pub(crate) directories: data::Directories,
     /// Whether its WAL archive needs a new base to stay within its budget.
     pub(crate) needs_base: bool,
+    /// Whether it is to start on data of another major version, which the add-on applier deploys.
+    pub(crate) tries_version: bool,
     /// Whether it is the client of an external database, and so has no data of its own.
     pub(crate) is_external: bool,
     /// Whether the node of a restore or a move could not replay its WAL, or not start the app afterwards.
@@ -306,6 +308,8 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     };
     if app.addon.is_some() {
         app.needs_base = data::needs_base(&data::archive(view, name)?, &app.directories, &app.backups);
+        app.tries_version = matches!(app.directories.operation, Some(data::Operation::Trial { .. }))
+            && data::versions(view, name)?.change().is_some();
     }
     read_instances(view, name, &serving, old, &mut app)?;
     if let Some(number) = serving.rollout

@@ -5,6 +5,7 @@ use crate::shell::{Cell, Failure, Result, Session, Table, Tone, age, commands, e
 use clap::Args;
 use onward_api_client::client::{Consistency, DataRequest, Planned};
 use onward_api_client::wire::app_data::DataCopy;
+use onward_api_client::wire::{Nothing, Stamped};
 use std::time::{Duration, Instant};
 
 /// How much of an ID the table shows.
@@ -80,9 +81,13 @@ async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
                 "missing" | "empty" | "unexpected" => Tone::Bad,
                 _ => Tone::Fair,
             };
+            let state = match &copy.version {
+                Some(version) => format!("{} (version {version})", copy.state),
+                None => copy.state.clone(),
+            };
             table.push(vec![
                 Cell::maybe(copy.copy.get(..ID_CHARS)),
-                Cell::toned(&copy.state, tone),
+                Cell::toned(&state, tone),
                 Cell::maybe((copy.generation > 0).then_some(copy.generation)),
                 Cell::from(copy.node),
                 Cell::maybe(copy.size.map(size)),
@@ -128,28 +133,28 @@ async fn use_copy(session: &mut Session<'_>, Use { selection, dry_run }: Use) ->
     backups::arrive(session, &app, &requested).await
 }
 
-async fn delete(session: &mut Session<'_>, Selection { app, copy, yes }: Selection) -> Result {
-    let mut node = 0;
-    if let Some(found) = find(session, &app, &copy).await? {
-        node = found.node;
-        let what = format!("permanently delete {} on node {node}", printable(&found.path));
-        session.output.confirm(&what, yes)?;
-    }
-    let requested = session.client.app_data_copy_delete(&app, &copy).await?;
+/// Returns once the node has deleted the copy.
+pub(super) async fn delete_copy(
+    session: &Session<'_>,
+    app: &str,
+    copy: &str,
+    node: u64,
+) -> Result<Stamped<Nothing>> {
+    let requested = session.client.app_data_copy_delete(app, copy).await?;
     let client = session
         .client
         .clone()
         .with_consistency(Consistency::AtLeast(requested.revision));
     let deadline = Instant::now() + session.timeout.unwrap_or(DELETE_TIMEOUT);
     loop {
-        let is_listed = match client.app_data_copies(&app).await {
-            Ok(found) => found.value.copies.iter().any(|it| it.copy.starts_with(&copy)),
+        let is_listed = match client.app_data_copies(app).await {
+            Ok(found) => found.value.copies.iter().any(|it| it.copy.starts_with(copy)),
             // A deleted app is unknown once its last copy is gone.
             Err(error) if error.is_not_found() => false,
             Err(error) => return Err(error.into()),
         };
         if !is_listed {
-            break;
+            return Ok(requested);
         }
         if Instant::now() > deadline {
             return Err(Failure::Unknown(format!(
@@ -159,6 +164,16 @@ async fn delete(session: &mut Session<'_>, Selection { app, copy, yes }: Selecti
         }
         tokio::time::sleep(POLL_INTERVAL).await;
     }
+}
+
+async fn delete(session: &mut Session<'_>, Selection { app, copy, yes }: Selection) -> Result {
+    let mut node = 0;
+    if let Some(found) = find(session, &app, &copy).await? {
+        node = found.node;
+        let what = format!("permanently delete {} on node {node}", printable(&found.path));
+        session.output.confirm(&what, yes)?;
+    }
+    let requested = delete_copy(session, &app, &copy, node).await?;
     let is_server = session
         .client
         .cluster()

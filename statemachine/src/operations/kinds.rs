@@ -29,6 +29,8 @@ pub enum Kind {
     SiteSwitch,
     /// The deletion of a team with everything that it owns.
     Purge,
+    /// A change of a database's major version.
+    Upgrade,
 }
 
 /// | Kind | Steps |
@@ -36,8 +38,8 @@ pub enum Kind {
 /// | Backup | `Queued` if another is in progress, `Saving` |
 /// | Verification | `Verifying` |
 /// | Restore, recovery, failover | `Unpacking`, `Switching`, `Starting` |
-/// | Move | `Saving`, `Unpacking`, `Switching`, `Starting` |
-/// | Switch, undo | `Switching`, `Starting` |
+/// | Move, upgrade | `Saving`, `Unpacking`, `Switching`, `Starting` |
+/// | Switch, undo, and an upgrade to data that was kept | `Switching`, `Starting` |
 /// | Rebuild | `Switching` |
 /// | Import, and a restore or undo on an external database | `Saving`, `Loading` |
 /// | Evacuation, removal, site switch | `Moving` |

@@ -12,7 +12,9 @@ mod table;
 mod types;
 
 pub use kinds::{Kind, Step};
-pub use table::{RETAINED, RETAINED_FOR_SITE, get, in_progress, in_progress_on_site, latest, newest_first};
+pub use table::{
+    RETAINED, RETAINED_FOR_SITE, get, in_progress, in_progress_on_site, latest, latest_of_kind, newest_first,
+};
 pub(crate) use table::{evolve, forget, next_id};
 pub use types::*;
 

@@ -77,6 +77,12 @@ pub fn latest(view: &dyn View, subject: &Subject) -> Result<Option<Id>, Fault> {
     Ok(None)
 }
 
+pub fn latest_of_kind(view: &dyn View, app: &Name, kind: Kind) -> Result<Option<Operation>, Fault> {
+    let all = in_scope(view, &Subject::App(app.clone()))?;
+    let latest = all.into_iter().rfind(|(_, it)| it.kind == kind);
+    latest.map(|(id, _)| OPERATIONS.expect(view, &id.0)).transpose()
+}
+
 pub(crate) fn next_id(view: &dyn View) -> Result<Id, Fault> {
     let last = LAST.get(view, &())?.map_or(0, |id| id.0);
     Ok(Id(last.max(recovery::last_skip(view)?.0) + 1))

@@ -4,6 +4,7 @@ mod built_in;
 mod mariadb;
 mod mongodb_and_redis;
 mod postgres_data;
+mod postgres_upgrade;
 mod postgres_wal;
 mod servers;
 

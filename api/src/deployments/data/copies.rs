@@ -51,7 +51,12 @@ fn state(row: &Directories, copy: &Directory) -> &'static str {
     }
 }
 
-fn copies(data: Option<Data>, row: &Directories, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
+fn copies(
+    data: Option<Data>,
+    row: &Directories,
+    versions: &data::Versions,
+    measured: &BTreeMap<Uuid, Usage>,
+) -> Vec<DataCopy> {
     let mut copies = Vec::from_iter(row.copies.iter().map(|copy| {
         // An app may have written to the directory in place since its node reported it.
         let recorded = copy
@@ -66,6 +71,7 @@ fn copies(data: Option<Data>, row: &Directories, measured: &BTreeMap<Uuid, Usage
             node: copy.node.0,
             path: copy.observed.path.clone(),
             size: usage.map(|usage| usage.bytes),
+            version: versions.of_copy(copy.id()).map(|it| it.version.clone()),
             written_at: usage
                 .map(|it| it.written_at)
                 .filter(|at| *at != Millis(0))
@@ -88,6 +94,7 @@ fn copies(data: Option<Data>, row: &Directories, measured: &BTreeMap<Uuid, Usage
             node: data.node.0,
             path: data.path,
             size: None,
+            version: None,
             written_at: None,
         };
         copies.insert(0, unlisted);
@@ -105,7 +112,15 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
             alarms.extend(alarms::critical(view, &name, data, &row)?);
         }
         let is_known = data.is_some() || !row.copies.is_empty() || apps::get(view, &name)?.is_some();
-        Ok(is_known.then(|| (data, row, Vec::from_iter(alarms.iter().map(ToString::to_string)))))
+        let versions = data::versions(view, &name)?;
+        Ok(is_known.then(|| {
+            (
+                data,
+                row,
+                versions,
+                Vec::from_iter(alarms.iter().map(ToString::to_string)),
+            )
+        }))
     });
     let found = found
         .await?
@@ -116,8 +131,8 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         let requests = nodes.into_iter().map(|node| apps.data_usage(node, name.clone()));
         measured.extend(join_all(requests).await.into_iter().flatten());
     }
-    let listed = found.map(|(data, row, alarms)| Copies {
-        copies: copies(data, &row, &measured),
+    let listed = found.map(|(data, row, versions, alarms)| Copies {
+        copies: copies(data, &row, &versions, &measured),
         alarms,
     });
     listed.answer()

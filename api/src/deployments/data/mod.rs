@@ -154,6 +154,10 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
             (step, reason) = archive_step(event);
             (step, None)
         }
+        DirectoryEvent::VersionChanging(change) => {
+            reason = Some(format!("from {} to {}", change.from.version, change.to.version));
+            ("changing_version", None)
+        }
         DirectoryEvent::ChainClosed => ("log_ended", None),
         DirectoryEvent::WalExpired { .. } => ("log_expired", None),
         DirectoryEvent::ReplayPlanned(replay) => {

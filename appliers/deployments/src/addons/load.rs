@@ -73,6 +73,7 @@ impl Operations {
         }
         let (words, input) = match &load.source {
             LoadSource::File(path) => (vec!["/bin/sh", "-c", IMPORT, "sh", path], None),
+            LoadSource::Upgrade => return Ok((LoadOutcome::Expired, String::new())),
             LoadSource::Backup(number) => match self.dump(pass, app, *number).await {
                 Ok(dump) => (vec!["./hook", "restore"], Some(dump)),
                 Err(error) => return Ok((LoadOutcome::Unreadable, error.to_string())),

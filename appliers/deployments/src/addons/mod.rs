@@ -14,6 +14,7 @@ mod plan;
 mod provision;
 mod rotation;
 mod service;
+mod start;
 pub(crate) mod store;
 mod upgrade;
 mod variables;

@@ -70,6 +70,19 @@ impl Operations {
         if let (&Action::MaintainArchive(task), Some(service)) = (&task.action, &row.service) {
             return self.maintain_archive(&pass, &service.app, task).await;
         }
+        if let Some(service) = &row.service {
+            if let Action::DeployVersion(since) = task.action {
+                return super::upgrade::deploy_version(&pass, &service.app, since).await;
+            }
+            // `ensure` would admit the app to a database that an upgrade has dumped.
+            let is_changing = pass
+                .read(|view| data::versions(view, &service.app))
+                .change()
+                .is_some();
+            if is_changing && matches!(task.action, Action::Ensure(_)) {
+                return Ok(());
+            }
+        }
         let operation = Operation {
             configuration: pass.read(|view| addons::configuration(view, &task.id)),
             node: &self,

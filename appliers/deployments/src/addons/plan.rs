@@ -2,6 +2,7 @@
 
 use super::archive::{self, ArchiveTask};
 use super::members::wants_group;
+use super::upgrade;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::replication::{self, Group, Retired};
 use onward_statemachine::deployments::addons::{self, Addon, Id, State};
@@ -47,6 +48,9 @@ struct Entry {
     archive_tasks: Vec<(Millis, ArchiveTask)>,
     is_backing_up: bool,
     is_restoring: bool,
+    is_changing_version: bool,
+    /// The trial for which the version of its data is to be deployed.
+    idle_trial: Option<Revision>,
     group: Option<Box<Group>>,
     /// Whether it has a group and should not, or the reverse.
     needs_regrouping: bool,
@@ -204,6 +208,8 @@ impl Entry {
             archive_tasks: Vec::new(),
             is_backing_up: false,
             is_restoring: false,
+            is_changing_version: false,
+            idle_trial: None,
             group: None,
             needs_regrouping: false,
             retired: Vec::new(),
@@ -219,6 +225,10 @@ impl Entry {
             entry.archive_tasks = archive::tasks(view, &service.app, &directories)?;
             entry.is_backing_up = data::backups(view, &service.app)?.asked.is_some();
             entry.load = due.map(|it| it.since);
+            entry.is_changing_version = data::versions(view, &service.app)?.change().is_some();
+            if entry.is_changing_version {
+                entry.idle_trial = upgrade::idle_trial(view, &service.app)?;
+            }
             let replication = replication::get(view, &entry.id)?.unwrap_or_default();
             entry.group = replication.group.map(Box::new);
             entry.is_restoring = entry.group.is_some() && directories.operation.is_some();
@@ -291,6 +301,8 @@ pub(super) enum Action {
     ReleaseService,
     /// Load the dump that was requested at this revision.
     Load(Revision),
+    /// Deploy the version that the data of the trial from this revision needs.
+    DeployVersion(Revision),
     Verify(data::Verifying),
     MaintainArchive(ArchiveTask),
     Remove,
@@ -412,6 +424,7 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
         || !entry.has_password
         || entry.is_backing_up
         || entry.is_restoring
+        || entry.is_changing_version
         || (entry.row.failure.is_some() && verify.is_some())
     {
         return verify;
@@ -433,6 +446,9 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
             None if entry.is_trashed => Some(Action::MoveToTrash),
             None => (entry.data.is_none() || age_ms > DELETION_MS).then_some(Action::Forget),
         };
+    }
+    if entry.is_changing_version {
+        return entry.idle_trial.map(Action::DeployVersion);
     }
     match &entry.owner {
         None if row.is_preview => return Some(Action::Remove),
@@ -537,6 +553,8 @@ mod tests {
             archive_tasks: Vec::new(),
             is_backing_up: false,
             is_restoring: false,
+            is_changing_version: false,
+            idle_trial: None,
             group: None,
             needs_regrouping: false,
             retired: Vec::new(),

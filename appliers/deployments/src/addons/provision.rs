@@ -4,7 +4,7 @@ use super::hook::{AddonHook, default_image, parse_variables};
 use super::host::HookInput;
 use super::operations::{Operation, new_credentials};
 use super::service::{
-    allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
+    VERSION, allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
     schedule_backups, set_recovery, source,
 };
 use super::variables::Credentials;
@@ -173,15 +173,18 @@ impl Operation<'_> {
             return Ok(None);
         };
         let mut wanted = row.spec.clone();
-        if self.configuration.error.is_some() {
-            // The image may be the one that was refused.
+        // The image may be the one that was refused, or that of a version which did not start.
+        if self.configuration.error.is_some() || wanted.env.get(VERSION) != running.env.get(VERSION) {
             wanted
                 .container
                 .base_image
                 .clone_from(&running.container.base_image);
-            // A failed upgrade may have left the default image of the new version running.
-            if let Some(apps::EnvValue::Plain(version)) = running.env.get("ADDON_VERSION")
+        }
+        if self.configuration.error.is_some() {
+            // An upgrade by a site's hook may have failed after the default image of the new version has started.
+            if let Some(apps::EnvValue::Plain(version)) = running.env.get(VERSION)
                 && running.container.base_image == default_image(&self.task.id.kind, Some(version))
+                && self.options().version.as_ref() != Some(version)
             {
                 wanted.container.base_image =
                     default_image(&self.task.id.kind, self.options().version.as_deref());
@@ -273,7 +276,7 @@ impl Operation<'_> {
             if let Some(commands) = self.dissolve(service).await? {
                 return Ok(commands);
             }
-            if let Some(commands) = self.upgrade(service, hook).await? {
+            if let Some(commands) = self.upgrade(service, hook, instance.unwrap_or_default()).await? {
                 return Ok(commands);
             }
             if let Some(commands) = self.redeploy(service, hook).await? {
@@ -375,7 +378,7 @@ fn last_line(text: &str) -> &str {
     text.lines().last().unwrap_or_default().trim()
 }
 
-fn running_spec(view: &dyn View, app: &apps::Name) -> Result<Option<apps::Spec>, Fault> {
+pub(super) fn running_spec(view: &dyn View, app: &apps::Name) -> Result<Option<apps::Spec>, Fault> {
     let Some(number) = instances::serving(view, app)?.and_then(|serving| serving.release) else {
         return Ok(None);
     };

@@ -19,6 +19,7 @@ const RESTORE_DEADLINE_MS: u64 = 3_600_000;
 const DUMP: &str = r#"./hook dump >"$DATA_DIR/backup/dump""#;
 /// Tells a hook that its dump is a backup, which may therefore be physical.
 const AS_BACKUP: &str = "export ADDON_PURPOSE=backup; ";
+pub(super) const VERSION: &str = "ADDON_VERSION";
 const MEMORY: &str = "ADDON_MEMORY_MIB";
 const ARCHIVE: &str = "ADDON_ARCHIVE";
 const STOP_GRACE_MS: u64 = 60_000;
@@ -159,7 +160,7 @@ pub(super) fn option_variables(options: &Options) -> [(&'static str, String); 5]
         .iter()
         .map(|(name, value)| format!("{name}={value}"));
     [
-        ("ADDON_VERSION", options.version.clone().unwrap_or_default()),
+        (VERSION, options.version.clone().unwrap_or_default()),
         ("ADDON_LOCALE", options.locale.clone().unwrap_or_default()),
         (
             "ADDON_EXTENSIONS",

@@ -2,13 +2,14 @@
 
 use super::operations::REDACTED;
 use super::plan::is_retried;
+use super::start::{Situation, Start};
 use onward_node::{CallError, Unsealed};
 use onward_runner::{AddonReadiness, private_name};
 use onward_runner_drivers::process::STOPS_CHILDREN;
 use onward_statemachine::deployments::addons::replication::{self, Port};
 use onward_statemachine::deployments::addons::{self, Id, Refusal, Service, State};
 use onward_statemachine::deployments::apps::{Name, Spec};
-use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::{data, instances};
 use onward_statemachine::{Fault, Revision, View, recovery};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -181,10 +182,23 @@ fn unverified_groups(view: &dyn View, service: &Name) -> Result<String, Fault> {
 impl Sources {
     pub(crate) fn read(view: &dyn View, app: &Name) -> Result<Self, Fault> {
         if let Some(id) = addons::served_by(view, app)?
-            && let Some(service) = addons::get(view, &id)?.and_then(|row| row.service)
+            && let Some(row) = addons::get(view, &id)?
+            && let Some(service) = row.service
         {
             let port = instances::private_ports_of(view, &service.app)?.map(|ports| ports.port);
-            let role = Role::read(view, &service.app, app)?;
+            let mut role = Role::read(view, &service.app, app)?;
+            let start = Start::choose(Situation {
+                is_member: matches!(role, Role::Member(_)),
+                state: row.state,
+                directories: &data::directories(view, app)?,
+                change: data::versions(view, app)?.change(),
+                restored: recovery::skips(view)?.into_keys().next_back().unwrap_or_default(),
+            });
+            if let Role::Alone(variables) | Role::Member(variables) = &mut role
+                && !service.is_external()
+            {
+                variables.extend(start.variables());
+            }
             return Ok(Sources::Service(service, port, role));
         }
         let mut rows = addons::of_app(view, app)?;

@@ -191,6 +191,14 @@ impl Step<'_, '_> {
         if app.serves() {
             return commit;
         }
+        if !app.running && app.tries_version {
+            let reason = format!(
+                "another version cannot be deployed until you run `onward app start {}`",
+                self.name
+            );
+            let reason = StartFailure::Rollout(reason);
+            return Some(DirectoryCommand::Revert { since, reason }.on(self.name));
+        }
         if !app.running || app.serving.release.is_none() {
             if !purpose.is_dump() {
                 return commit;
@@ -203,7 +211,7 @@ impl Step<'_, '_> {
                 .map(|_| BackupCommand::Resumed.on(self.name));
         }
         let restart = app.rollout.as_ref().map(|(_, rollout)| rollout);
-        let failed = restart.filter(|it| it.kind.runs_again() && it.failures > 0);
+        let failed = restart.filter(|it| (it.kind.runs_again() || app.tries_version) && it.failures > 0);
         let reason = if let Some(rollout) = failed {
             StartFailure::Rollout(rollout.reason.clone().unwrap_or_default())
         } else if let Some(failure) = app.services.as_ref().and_then(|it| it.failure.clone()) {

@@ -264,6 +264,7 @@ impl Planner<'_> {
         }
         match &app.rollout {
             Some((number, rollout)) => rollouts::plan(self, name, app, (*number, rollout)),
+            None if app.tries_version => {}
             None => replicas::plan(self, name, app),
         }
     }

@@ -3,7 +3,7 @@
 use super::Target;
 use super::lifecycle::{Waiting, settle};
 use crate::deployments::reason::with_quoted;
-use crate::deployments::{backups, replica};
+use crate::deployments::{backups, data, replica};
 use crate::shell::{Failure, Result, Session, printable};
 use clap::Args;
 use onward_api_client::wire::addons::UpgradeAddon;
@@ -60,7 +60,15 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             &format!("permanently delete the kept data of version {version} of {target}"),
             yes,
         )?;
-        replica::run(session, &service, &["./hook", "delete-old-data", &version], None).await?;
+        let mut copies = session.client.app_data_copies(&service).await?.value.copies;
+        copies.retain(|it| it.version.as_ref() == Some(&version) && it.state != "deleting");
+        match copies.iter().max_by_key(|it| it.generation) {
+            Some(kept) => drop(data::delete_copy(session, &service, &kept.copy, kept.node).await?),
+            // Onward 0.3.0 has kept it inside the current directory.
+            None => {
+                drop(replica::run(session, &service, &["./hook", "delete-old-data", &version], None).await?)
+            }
+        }
         return session.output.done(&json!({"deleted": version}), |_| {
             format!("{target}: deleted the data of version {version}")
         });
@@ -95,7 +103,7 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             with_quoted(reason)
         )));
     }
-    // Until this backup exists, losing the node would bring back the data of the other version.
+    // Until this backup exists, new writes are not recoverable.
     if let Some(failure) = backups::wait(session, &service, addon.revision)
         .await?
         .value
@@ -111,8 +119,8 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             return format!("{target} already runs version {version}");
         }
         format!(
-            "{target} runs version {version}\nthe data of version {present} is kept; delete it with `onward addon upgrade {app} \
-             {kind} {present} --delete-old-data`"
+            "{target} runs version {version}\nthe data of version {present} is kept; return to it with `onward addon restore {app} \
+             {kind} --undo`, or delete it with `onward addon upgrade {app} {kind} {present} --delete-old-data`"
         )
     })
 }

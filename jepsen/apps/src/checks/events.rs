@@ -8,7 +8,7 @@ use crate::site::State;
 use crate::writes::Writes;
 use onward_node::alarms::AppAlarm;
 use onward_runner_host::data::Content;
-use onward_statemachine::deployments::addons::{self, Upgrade, replication};
+use onward_statemachine::deployments::addons::{self, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, DirectoryEvent, Operation, Purpose, TaskFiles,
@@ -132,6 +132,10 @@ impl State {
                     self.expect_restore(app);
                 }
             }
+            data::Event::Directories {
+                event: DirectoryEvent::VersionChanging(change),
+                ..
+            } if matches!(change.source, Some(data::UpgradeSource::Copy(_))) => self.expect_restore(app),
             data::Event::Directories {
                 event: DirectoryEvent::Committed { .. },
                 ..
@@ -282,22 +286,9 @@ impl State {
 
     /// Notes the data that the operation in progress is to bring back.
     fn expect_restore(&mut self, app: &Name) {
-        // An earlier request for the data of an old version takes effect once the database runs again.
-        if let Some(id) = self.read(|view| addons::served_by(view, app))
-            && self.read(|view| addons::configuration(view, &id)).upgrade == Some(Upgrade::UseOldData)
-        {
-            return self.expect_anything(app);
-        }
         let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
         let backup = backups.restoring.as_ref().and_then(|it| backups.get(it.backup?));
         let unpacked = backup.and_then(|it| self.unpacked(it.digest, &TaskFiles::None).ok());
-        // So does the copy that a move has made in the meantime.
-        if unpacked
-            .as_ref()
-            .is_some_and(|files| files.upgrade.as_ref().is_some_and(|it| it.uses_old_data))
-        {
-            return self.expect_anything(app);
-        }
         let is_unreplayed = unpacked.as_ref().is_some_and(|files| files.recovery.is_some());
         // That WAL may replace everything in its base.
         let complete = unpacked.filter(|_| !is_unreplayed);
@@ -309,14 +300,7 @@ impl State {
                     purpose: Purpose::Use,
                 }),
                 _,
-            ) => {
-                // A directory that was set aside before that request took effect still has it.
-                let upgrade = self.directory_with(*id).and_then(|it| it.files.upgrade.as_ref());
-                if upgrade.is_some_and(|it| it.uses_old_data) {
-                    return self.expect_anything(app);
-                }
-                includes = self.content_of(*id);
-            }
+            ) => includes = self.content_of(*id),
             (Some(Operation::Unpack { .. }), _) => {}
             // An undo has canceled an operation.
             _ => return,
@@ -456,11 +440,6 @@ impl State {
 
     fn confirm_addon(&mut self, command: &addons::Command) {
         let (addons::Command::Remove { id, .. }
-        | addons::Command::Upgrade {
-            id,
-            upgrade: Upgrade::UseOldData,
-            ..
-        }
         | addons::Command::Replication {
             id,
             command: replication::Command::Promote { .. },

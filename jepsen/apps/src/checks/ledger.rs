@@ -130,15 +130,10 @@ impl State {
             return None;
         }
         let is_pending = self.read(|view| {
-            let upgrade = addons::served_by(view, app)?
-                .map(|id| addons::configuration(view, &id))
-                .transpose()?;
-            let is_upgrading = upgrade.is_some_and(|it| it.upgrade.is_some());
             // A replica may serve for a moment after its data was given up.
             let is_given_up = data::get(view, app)?.is_none_or(|it| Some(it.node) != self.hosts[host].node)
                 && addons::replication::working_group(view, app)?.is_none();
-            Ok(is_upgrading
-                || is_given_up
+            Ok(is_given_up
                 || data::backups(view, app)?.holds_app()
                 || data::directories(view, app)?.load().is_some())
         });

@@ -236,7 +236,7 @@ impl Copier for SimulatedCopier {
         Box::pin(async move {
             Ok(self.read(app, |files| match files.dump.as_ref()? {
                 Dump::Physical(cluster) => cluster.end(),
-                Dump::Logical(_) => None,
+                Dump::Logical(_) | Dump::Server(_) => None,
             }))
         })
     }

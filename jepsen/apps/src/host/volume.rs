@@ -1,6 +1,6 @@
 //! The disk of a machine.
 
-use crate::postgres::{Cluster, Recovery, Spool, Upgrade};
+use crate::postgres::{Cluster, Recovery, Spool};
 use crate::writes::Writes;
 use onward_runner_host::data::Marker;
 use onward_statemachine::deployments::apps::Name;
@@ -40,9 +40,6 @@ pub struct Files {
     /// The earliest time to which WAL can advance the dump.
     pub consistent_at: Option<Millis>,
     pub postgres: Option<Cluster>,
-    /// The data of the version before an upgrade.
-    pub former_version: Option<Cluster>,
-    pub upgrade: Option<Upgrade>,
     pub spool: Spool,
     pub recovery: Option<Recovery>,
     /// The replicated database whose data this is.
@@ -53,12 +50,14 @@ pub struct Files {
 pub enum Dump {
     Logical(Writes),
     Physical(Cluster),
+    /// What an upgrade saves.
+    Server(Writes),
 }
 
 impl Dump {
     pub fn writes(&self) -> &Writes {
         match self {
-            Dump::Logical(writes) => writes,
+            Dump::Logical(writes) | Dump::Server(writes) => writes,
             Dump::Physical(cluster) => &cluster.writes,
         }
     }
@@ -81,9 +80,9 @@ impl Files {
     /// Adds every write that someone could get out of these files.
     pub fn add_to(&self, writes: &mut Writes) {
         writes.add(self.content());
-        let dump = self.dump.iter().map(Dump::writes);
-        dump.chain(self.former_version.iter().map(|it| &it.writes))
-            .for_each(|it| writes.add(it));
+        if let Some(dump) = &self.dump {
+            writes.add(dump.writes());
+        }
     }
 }
 

@@ -1,7 +1,7 @@
 //! The outcomes of the PostgreSQL hook (appliers/deployments/hooks/postgres).
 
 use super::patroni::{self, Member};
-use super::{Cluster, Server, TRUNCATION, Upgrade};
+use super::{Cluster, Server, TRUNCATION};
 use crate::checks::known::KnownFault;
 use crate::host::processes::Process;
 use crate::host::volume::{Dump, Files};
@@ -15,7 +15,7 @@ use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{EnvValue, Spec};
 use onward_statemachine::deployments::data::TaskFiles;
 use onward_statemachine::files::Digest;
-use onward_statemachine::{Millis, Revision};
+use onward_statemachine::{Millis, Revision, recovery};
 use std::collections::BTreeMap;
 
 const VERSION: &str = "17";
@@ -24,6 +24,8 @@ const UNVERIFIED: &str = "this directory may lack commits that a former member h
 /// What a server gets in its environment.
 struct Settings<'a> {
     version: &'a str,
+    start: &'a str,
+    upgrade_to: Option<&'a str>,
     /// The system identifier of a new database.
     system: u64,
     group: Option<Revision>,
@@ -62,64 +64,31 @@ impl Files {
         if settings.unverified_groups.split(' ').any(is_unverified) {
             return Err(UNVERIFIED.to_owned());
         }
-        self.revert_upgrade();
-        if self.postgres.is_none() && self.is_initialized {
-            return Err("the directory has no data".to_owned());
-        }
-        if let (None, Some(Dump::Physical(base))) = (&self.postgres, &self.dump) {
-            let mut cluster = base.clone();
-            if let Some(recovery) = &self.recovery {
-                cluster.replay(recovery)?;
-                cluster.open.timeline += 1;
-            }
-            self.postgres = Some(cluster);
+        if self.postgres.is_none() {
+            self.postgres = Some(self.create_data(settings)?);
         }
         self.group = None;
-        let cluster = self
-            .postgres
-            .get_or_insert_with(|| Cluster::new(settings.version, settings.system, Writes::default()));
-        cluster.is_standby = false;
-        if let Some(upgrade) = self.upgrade.as_ref().filter(|it| it.to == settings.version) {
-            let converted = Cluster::new(&upgrade.to, settings.system, cluster.writes.clone());
-            let new = if upgrade.uses_old_data {
-                self.former_version.take()
-            } else {
-                Some(converted)
-            };
-            self.former_version = std::mem::replace(&mut self.postgres, new);
-            self.spool.clear();
-        }
+        self.postgres.iter_mut().for_each(|it| it.is_standby = false);
         Ok(())
     }
 
-    fn revert_upgrade(&mut self) {
-        if let Some(upgrade) = &self.upgrade
-            && self
-                .former_version
-                .as_ref()
-                .is_some_and(|it| it.version == upgrade.from)
-        {
-            std::mem::swap(&mut self.postgres, &mut self.former_version);
-            self.former_version.take_if(|_| !upgrade.uses_old_data);
+    fn create_data(&self, settings: &Settings<'_>) -> Result<Cluster, String> {
+        let new = |version, writes| Ok(Cluster::new(version, settings.system, writes));
+        match (settings.start, &self.dump, &self.recovery) {
+            _ if self.is_initialized => Err("the directory has no data".to_owned()),
+            ("initialize" | "replay", Some(Dump::Physical(base)), Some(recovery)) => {
+                let mut cluster = base.clone();
+                cluster.replay(recovery)?;
+                cluster.open.timeline += 1;
+                Ok(cluster)
+            }
+            ("initialize", Some(Dump::Physical(base)), None) => Ok(base.clone()),
+            ("initialize" | "upgrade", Some(Dump::Server(writes)), _) => {
+                new(settings.upgrade_to.unwrap_or(settings.version), writes.clone())
+            }
+            ("initialize", ..) => new(settings.version, Writes::default()),
+            (start, ..) => Err(format!("the directory does not fit the start mode `{start}`")),
         }
-    }
-
-    fn begin_upgrade(&mut self, to: &str, uses_old_data: bool) -> Result<(), String> {
-        let from = self
-            .postgres
-            .as_ref()
-            .ok_or("the server has no data")?
-            .version
-            .clone();
-        if self.former_version.as_ref().map(|it| it.version.as_str()) != uses_old_data.then_some(to) {
-            return Err("the data of another version is kept, or none".to_owned());
-        }
-        self.upgrade = Some(Upgrade {
-            from,
-            to: to.to_owned(),
-            uses_old_data,
-        });
-        Ok(())
     }
 }
 
@@ -142,6 +111,8 @@ impl State {
                 Some(EnvValue::Plain(version)) => version,
                 _ => VERSION,
             },
+            start: &variables["ADDON_START"],
+            upgrade_to: variables.get("ADDON_UPGRADE_TO").map(String::as_str),
             group: variables
                 .get("ADDON_GROUP")
                 .map(|it| Revision(it.parse().expect("a revision"))),
@@ -151,6 +122,7 @@ impl State {
                 .map_or("", String::as_str),
         };
         let is_outdated = self.hosts[daemon.host].is_outdated;
+        let was_restored = !self.read(|view| recovery::skips(view)).is_empty();
         let directory = self.make_directory(daemon.host, &id.app.0);
         let started = match settings.group {
             Some(_) if is_outdated => Err("this node cannot run a member".to_owned()),
@@ -163,10 +135,16 @@ impl State {
             }
             return process.exit(&reason);
         }
+        // An image has only one version. A restored cluster may not know that of the data, and needs installed programs then.
+        let data = directory.files.postgres.as_ref();
+        if data.is_some_and(|it| it.version != settings.version) && !was_restored {
+            return process.exit("the data requires another version");
+        }
         directory.files.is_initialized = true;
         process.data = Some((service.app, directory.inode));
         process.postgres = Some(Server {
             archives: spec.env.contains_key("ADDON_ARCHIVE") && !is_outdated,
+            outgoing: None,
             member: settings.group.map(|formed| Member::new(formed, settings.seeds)),
         });
         if settings.group.is_some() {
@@ -186,6 +164,10 @@ impl State {
 
     pub fn dump_database(&mut self, host: usize, id: &InstanceId) -> Result<(), String> {
         let (source, primary) = self.primary_for(host, id)?;
+        if let Some(outgoing) = self.server(host, id).and_then(|it| it.outgoing.clone()) {
+            self.files_of(host, id)?.dump = Some(outgoing);
+            return Ok(());
+        }
         self.switch_segment(source, &primary);
         let base = self
             .cluster_of(source, &primary)
@@ -243,7 +225,7 @@ impl State {
             }
             ["./hook", "ensure"] => {
                 let (source, primary) = self.primary_for(host, id)?;
-                self.files_of(host, id)?.upgrade = None;
+                self.server(host, id).ok_or("the server is not running")?.outgoing = None;
                 self.switch_segment(source, &primary);
                 return Ok("DATABASE_URL=postgresql:".to_owned());
             }
@@ -255,9 +237,11 @@ impl State {
                 self.switch_segment(source, &primary);
                 return Ok(self.now().0.to_string());
             }
-            ["./hook", "upgrade", version, method] => {
-                self.files_of(host, id)?
-                    .begin_upgrade(version, *method == "old-data")?;
+            ["./hook", "upgrade", _, "old-data"] => return Err("no data of that version is kept".to_owned()),
+            ["./hook", "upgrade", ..] => {
+                let writes = self.files_of(host, id)?.content().clone();
+                let server = self.server(host, id).ok_or("the server is not running")?;
+                server.outgoing = Some(Dump::Server(writes));
                 self.switch_segment(host, id);
                 self.files_of(host, id)?.archive(usize::MAX);
             }

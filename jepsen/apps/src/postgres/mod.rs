@@ -4,7 +4,7 @@ pub mod hook;
 pub mod patroni;
 
 use crate::host::Trouble;
-use crate::host::volume::Files;
+use crate::host::volume::{Dump, Files};
 use crate::site::State;
 use crate::writes::Writes;
 use onward_runner_drivers::InstanceId;
@@ -65,17 +65,11 @@ pub struct Recovery {
     pub wal: Spool,
 }
 
-/// A major upgrade that has not ended. The app is locked out meanwhile.
-#[derive(Clone)]
-pub struct Upgrade {
-    from: String,
-    to: String,
-    pub uses_old_data: bool,
-}
-
 /// A running server.
 pub struct Server {
     archives: bool,
+    /// What an upgrade has saved. The app is locked out meanwhile.
+    outgoing: Option<Dump>,
     pub member: Option<Member>,
 }
 
@@ -285,13 +279,13 @@ impl State {
         let Some(server) = self.server(host, id).filter(|it| it.is_primary()) else {
             return;
         };
+        let is_locked = server.outgoing.is_some();
         let formed = server.member.as_ref().map(|it| it.formed);
         let group = self
             .read(|view| replication::working_group(view, owner))
             .map(|(_, group)| group);
         // Once a group has ended, no route leads to its members.
         let is_current = formed.is_none_or(|formed| group.is_some_and(|it| it.formed == formed));
-        let is_locked = self.files_of(host, id).is_ok_and(|files| files.upgrade.is_some());
         if !is_current || is_locked || self.hosts[host].has(Trouble::DiskFull) {
             return;
         }

@@ -219,6 +219,9 @@ pub struct DataCopy {
     pub size: Option<u64>,
     /// When a file in it was last modified, if known.
     pub written_at: Option<Time>,
+    /// The major version of the database in it, if the add-on now runs another one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
 }
 
 /// The app data that depends on a node.

@@ -10,7 +10,7 @@ use utoipa::ToSchema;
 pub struct Operation {
     /// Never reused.
     pub id: u64,
-    /// `backup`, `verification`, `restore`, `recovery`, `undo`, `move`, `failover`, `switch`, `import`, `rebuild`, `evacuation`,
+    /// `backup`, `verification`, `restore`, `recovery`, `undo`, `move`, `failover`, `switch`, `import`, `upgrade`, `rebuild`, `evacuation`,
     /// `removal`, `site_switch` or `purge`. Later releases add kinds.
     pub kind: String,
     /// The object that it works on: `app/NAME`, `node/ID`, `team/NAME` or `site`.

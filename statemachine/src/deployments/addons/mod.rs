@@ -25,6 +25,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, Report, check_add, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub(crate) use options::adopt_version;
 pub use options::{
     Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, RECOVERY_DAYS, Upgrade, configuration,
     lacks_replicas, parse_need,

@@ -2,8 +2,9 @@
 
 use super::replication::MEMBERS;
 use super::{Addon, Id};
-use crate::core::{Fault, Table, View};
+use crate::core::{Fault, Table, Txn, View};
 use crate::deployments::apps::{self, Name};
+use crate::deployments::data::Server;
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -136,6 +137,25 @@ pub(super) const CONFIGURATIONS: Table<(Name, String), Configuration> =
 
 pub fn configuration(view: &dyn View, id: &Id) -> Result<Configuration, Fault> {
     Ok(CONFIGURATIONS.get(view, &id.key())?.unwrap_or_default())
+}
+
+/// The service app now has data of this server.
+pub(crate) fn adopt_version(txn: &mut Txn<'_>, app: &Name, server: &Server) -> Result<(), Fault> {
+    let Some(id) = super::served_by(txn, app)? else {
+        return Ok(());
+    };
+    let mut row = configuration(txn, &id)?;
+    let version = Some(server.version.clone());
+    // An upgrade to yet another version is still to be carried out.
+    let is_upgrading = row.upgrade.is_some();
+    let requested = row.requested.as_mut();
+    let requested = requested.filter(|it| !is_upgrading || it.version == version);
+    for options in requested.into_iter().chain([&mut row.applied]) {
+        options.version.clone_from(&version);
+        options.image.clone_from(&server.image);
+    }
+    CONFIGURATIONS.put(txn, &id.key(), &row);
+    Ok(())
 }
 
 /// The kind of add-on in an entry of `needs`, and whether it must be replicated: `KIND` or `KIND:replicas=3`.

@@ -12,7 +12,7 @@ pub enum Activity {
     Backup,
     /// A restored dump waits until someone starts the app.
     AwaitingStart,
-    /// A restore, undo, move, failover, switch, rebuild or import.
+    /// A restore, undo, move, failover, switch, rebuild, import or upgrade.
     Replacement,
 }
 

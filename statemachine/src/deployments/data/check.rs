@@ -62,6 +62,10 @@ pub fn broken_rules(view: &dyn View, app: &Name) -> Result<Vec<&'static str>, Fa
             "archived WAL belongs to a chain",
         ),
     ];
+    rules.push((
+        row.operation.is_some() || super::versions(view, app)?.change().is_none(),
+        "only an operation changes the version",
+    ));
     rules.extend(directory_rules(data.as_ref(), &row));
     rules.extend(backup_rules(&backups, &row));
     rules.extend(operation_rules(view, app, &backups, &row)?);

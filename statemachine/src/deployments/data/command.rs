@@ -83,6 +83,7 @@ impl Properties for Command {
                     DirectoryCommand::ChooseNode { .. }
                     | DirectoryCommand::Cancel { .. }
                     | DirectoryCommand::Archive(_)
+                    | DirectoryCommand::Upgrade { .. }
                     | DirectoryCommand::AddBackup {
                         layout: Layout::LocatedBase { .. },
                         ..

@@ -132,6 +132,11 @@ pub enum DirectoryCommand {
     },
     /// From feature level 13 on.
     Archive(ArchiveCommand),
+    /// Change the major version of the database whose replica became active at `instance`. From feature level 13 on.
+    Upgrade {
+        change: Box<super::VersionChange>,
+        instance: Revision,
+    },
 }
 
 impl DirectoryCommand {
@@ -240,6 +245,7 @@ impl Draft<'_> {
             DirectoryCommand::ChooseNode { since, node } => self.choose_node(since, node),
             DirectoryCommand::Cancel { operation } => self.cancel(operation),
             DirectoryCommand::Archive(ref command) => self.decide_archive(command),
+            DirectoryCommand::Upgrade { ref change, instance } => self.begin_upgrade(change, instance),
             DirectoryCommand::Interrupt => {
                 self.interrupt();
                 Ok(())

@@ -5,6 +5,7 @@ use super::backups::{BACKUPS, backups};
 use super::directories::*;
 use super::stored::PACKS;
 use super::types::get;
+use super::versions::{self, VERSIONS};
 use super::wal::{WAL, delete_others};
 use crate::core::{Context, Fault, NodeId, Txn};
 use crate::deployments::apps::Name;
@@ -115,6 +116,8 @@ pub enum DirectoryEvent {
     /// The data no longer has to leave its node.
     EvacuationWithdrawn,
     Archive(super::ArchiveEvent),
+    /// The data of the operation in progress needs another major version of its server.
+    VersionChanging(Box<super::VersionChange>),
 }
 
 pub(super) fn evolve(
@@ -214,7 +217,7 @@ pub(super) fn evolve(
             row.emptied = None;
         }
         DirectoryEvent::Unshelved(shelf) => shelf.write(txn, app, &mut row),
-        DirectoryEvent::Archive(_) => {}
+        DirectoryEvent::Archive(_) | DirectoryEvent::VersionChanging(_) => {}
         DirectoryEvent::ChainClosed => row.close_chain(),
         DirectoryEvent::WalExpired { kept } => {
             delete_others(txn, app, kept)?;
@@ -347,6 +350,7 @@ pub(super) fn evolve(
         }
     }
     archive::evolve(txn, ctx, app, event, (&row, row.chains.len() > chains))?;
+    versions::evolve(txn, app, event, &row)?;
     let copies = &row.copies;
     row.obsolete.retain(|id| {
         copies
@@ -362,6 +366,9 @@ pub(super) fn evolve(
         DIRECTORIES.delete(txn, app);
         if ARCHIVES.contains(txn, app)? {
             ARCHIVES.delete(txn, app);
+        }
+        if VERSIONS.contains(txn, app)? {
+            VERSIONS.delete(txn, app);
         }
     } else {
         DIRECTORIES.put(txn, app, &row);

@@ -81,6 +81,12 @@ impl<'a> Draft<'a> {
         self.record(DirectoryEvent::Failed(failure));
     }
 
+    /// Ends an operation that has not changed the data.
+    pub(super) fn abandon(&mut self, failure: Failure) {
+        self.record_failure(failure);
+        self.record(DirectoryEvent::Abandoned);
+    }
+
     pub(super) fn refuse<T>(&self, refusal: impl FnOnce(Name) -> Refusal) -> Verdict<T> {
         refuse(refusal(self.app.clone()))
     }

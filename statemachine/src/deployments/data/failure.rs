@@ -27,6 +27,8 @@ pub enum Failure {
     ClusterRestored,
     #[error("{0}")]
     Load(LoadEnd),
+    #[error("the server has restarted during the upgrade; nothing was changed")]
+    ServerRestarted,
 }
 
 /// Why an app did not start on new data.

@@ -27,6 +27,8 @@ pub enum LoadSource {
     Backup(u64),
     /// A file that a client has uploaded to the replica.
     File(String),
+    /// The backup that this load saves, which is then restored with [another version](super::Versions).
+    Upgrade,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,7 +51,7 @@ impl Load {
     pub fn backup(&self) -> Option<u64> {
         match self.source {
             LoadSource::Backup(number) => Some(number),
-            LoadSource::File(_) => None,
+            LoadSource::File(_) | LoadSource::Upgrade => None,
         }
     }
 }
@@ -76,7 +78,7 @@ impl Draft<'_> {
         self.request_load(LoadSource::File(bounded(path, PATH_BYTES_MAX)), saves)
     }
 
-    fn request_load(&mut self, source: LoadSource, saves: bool) -> Verdict {
+    pub(super) fn request_load(&mut self, source: LoadSource, saves: bool) -> Verdict {
         // The request must not wait, or it would overwrite the database at some later time.
         if self.data.is_none() || self.serving()?.active.is_empty() {
             return self.refuse(|app| Refusal::NotRunning { app });
@@ -96,10 +98,13 @@ impl Draft<'_> {
         Ok(())
     }
 
-    pub(super) fn saved_before_load(&mut self, backup: Backup, load: Load) {
+    pub(super) fn saved_before_load(&mut self, backup: Backup, load: Load) -> Verdict {
         if !backup.is_dump {
-            self.record_failure(Failure::NotSaved);
-            return self.record(DirectoryEvent::Abandoned);
+            self.abandon(Failure::NotSaved);
+            return Ok(());
+        }
+        if load.source == LoadSource::Upgrade {
+            return self.saved_for_upgrade(backup, &load);
         }
         let number = backup.number;
         self.record_backups(BackupEvent::Made {
@@ -115,6 +120,7 @@ impl Draft<'_> {
             step: LoadStep::Ready { at: self.ctx.now },
             ..load
         }));
+        Ok(())
     }
 
     fn load_since(&self, since: Revision) -> Option<Load> {
@@ -148,8 +154,7 @@ impl Draft<'_> {
             return self.finish_import(since, end);
         };
         if outcome != LoadOutcome::Loaded {
-            self.record_failure(Failure::Load(end));
-            return self.record(DirectoryEvent::Abandoned);
+            return self.abandon(Failure::Load(end));
         }
         self.record(DirectoryEvent::RestoredFrom { backup });
         // Otherwise the same restore, run again, would bring back what it has replaced.

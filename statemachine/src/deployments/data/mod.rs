@@ -9,8 +9,8 @@
 //!
 //! Rows outlive their app, as its directories do.
 //!
-//! Owns the `app data`, `app backups`, `app directories`, `backup packs`, `wal batches`, `wal segments`, `wal archives`
-//! and `wal flushes` tables.
+//! Owns the `app data`, `app backups`, `app directories`, `backup packs`, `wal batches`, `wal segments`, `wal archives`,
+//! `wal flushes` and `data versions` tables.
 //! Limits: [`PACKS_MAX`], [`PATH_BYTES_MAX`], [`REPORTED_MAX`].
 
 mod activity;
@@ -36,6 +36,7 @@ mod stored;
 mod switch;
 mod types;
 mod verification;
+mod versions;
 mod wal;
 
 pub use activity::{Activity, Work};
@@ -73,4 +74,5 @@ pub use stored::{
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use verification::{Verification, VerifyOutcome, Verifying};
+pub use versions::{Server, UpgradeSource, VersionChange, Versions, versions};
 pub use wal::{Base, Chain, Replay, WalBatch, batches, can_recover_into, plan_replay};

@@ -258,8 +258,7 @@ impl Draft<'_> {
         };
         let number = backup.number;
         if let Some(load) = self.row.load().cloned() {
-            self.saved_before_load(backup, load);
-            return Ok(());
+            return self.saved_before_load(backup, load);
         }
         // Without a running replica, a node copies the directory, which has at most an old dump.
         if !is_import && !backup.is_dump && is_external(self.view, &self.app)? {

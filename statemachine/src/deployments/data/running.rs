@@ -29,6 +29,7 @@ pub(super) fn requested(command: &Command) -> Option<Kind> {
             DirectoryCommand::Use { .. } => Kind::Switch,
             DirectoryCommand::Import { .. } => Kind::Import,
             DirectoryCommand::Rebuild => Kind::Rebuild,
+            DirectoryCommand::Upgrade { .. } => Kind::Upgrade,
             _ => return None,
         },
         _ => return None,

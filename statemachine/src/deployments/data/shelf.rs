@@ -5,7 +5,7 @@ use super::stored::PACKS;
 use super::wal::WAL;
 use super::{
     Archive, Backup, BackupEvent, Backups, Directories, DirectoryEvent, Emptied, Event, Identity, Order,
-    WalBatch, archive, backups, directories,
+    Versions, WalBatch, archive, backups, directories, versions,
 };
 use crate::core::{Fault, Range, Txn, View};
 use crate::deployments::apps::Name;
@@ -22,6 +22,7 @@ pub struct Shelf {
     wal: Vec<(u64, WalBatch)>,
     row: Directories,
     pub(super) archive: Archive,
+    pub(super) versions: Versions,
 }
 
 impl Shelf {
@@ -39,6 +40,7 @@ impl Shelf {
             wal: wal.map(|((_, at), batch)| (at, batch)).collect(),
             row: directories(view, app)?,
             archive: archive(view, app)?,
+            versions: versions(view, app)?,
         }))
     }
 

@@ -106,26 +106,29 @@ impl Draft<'_> {
     }
 
     pub(super) fn use_copy(&mut self, id: Uuid) -> Verdict {
-        let copy = self.copy(id)?;
         if self.row.is_current(id) && self.row.problem().is_none() {
             return self.accept_older_data();
         }
+        let copy = self.usable_copy(id)?;
+        self.make_way()?;
+        self.switch_to(&copy);
+        Ok(())
+    }
+
+    pub(super) fn usable_copy(&self, id: Uuid) -> Verdict<Directory> {
+        let copy = self.copy(id)?;
         if copy.observed.is_empty
             || copy.order == Some(Order::Delete)
             || matches!(copy.observed.kind, Kind::Temporary { .. })
         {
             return self.refuse(|app| Refusal::CopyUnusable { app });
         }
-        self.make_way()?;
-        let purpose = Purpose::Use;
-        self.hold(
-            Some(copy.node),
-            Operation::Switch {
-                purpose,
-                to: Some(id),
-            },
-        );
-        Ok(())
+        Ok(copy)
+    }
+
+    pub(super) fn switch_to(&mut self, copy: &Directory) {
+        let (purpose, to) = (Purpose::Use, Some(copy.id()));
+        self.hold(Some(copy.node), Operation::Switch { purpose, to });
     }
 
     pub(super) fn undo(&mut self) -> Verdict {
@@ -149,8 +152,7 @@ impl Draft<'_> {
                 _,
             ) => self.refuse(|app| Refusal::Busy { app }),
             (Some(_), _) => {
-                self.record_failure(Failure::Canceled);
-                self.record(DirectoryEvent::Abandoned);
+                self.abandon(Failure::Canceled);
                 Ok(())
             }
             (None, Some(Undo::Directory(id))) if self.row.copy(id).is_some() => {
@@ -200,10 +202,16 @@ impl Draft<'_> {
             return Ok(());
         }
         match self.row.operation.clone() {
+            Some(Operation::Switch { .. }) if self.is_dump_outdated(since)? => {
+                self.abandon(Failure::ServerRestarted);
+            }
             Some(Operation::Switch {
                 purpose,
                 to: Some(id),
-            }) => self.switch(purpose, id),
+            }) => {
+                self.follow_version(purpose, id)?;
+                self.switch(purpose, id);
+            }
             Some(Operation::Switch { purpose, to: None }) => {
                 if addons::replication::group_of(self.view, &self.app)?.is_some() {
                     self.drop_for_rebuild();
@@ -227,8 +235,7 @@ impl Draft<'_> {
 
     fn switch(&mut self, purpose: Purpose, id: Uuid) {
         let Some(copy) = self.row.copy(id).cloned() else {
-            self.record_failure(Failure::CopyGone);
-            return self.record(DirectoryEvent::Abandoned);
+            return self.abandon(Failure::CopyGone);
         };
         let generation = match (purpose, self.row.current) {
             (Purpose::Move, Some(current)) => current.generation,
@@ -258,7 +265,7 @@ impl Draft<'_> {
     }
 
     /// Whether a replica has received traffic, and so may have acknowledged writes.
-    fn has_served(&self, since: Revision) -> Result<bool, Fault> {
+    pub(super) fn has_served(&self, since: Revision) -> Result<bool, Fault> {
         let serving = self.serving()?;
         for (release, ordinal) in serving.live.into_iter().chain(serving.ended) {
             let row = instances::instance(self.view, &self.app, release, ordinal)?;

@@ -43,4 +43,5 @@ pub(crate) const TABLES: Tables = &[
     &super::archive::ARCHIVES,
     &super::archive::SEGMENTS,
     &super::archive::FLUSHES,
+    &super::versions::VERSIONS,
 ];
