@@ -2,11 +2,11 @@
 
 use super::backups::{build_image, cluster_with};
 use super::postgres::sql;
-use super::recovery::now;
+use super::recovery::{now, period};
 use super::replicas;
 use crate::running::{json, told};
 use crate::support::engine::Engine;
-use crate::support::{Cluster, command::said};
+use crate::support::{Cluster, command::said, eventually};
 use std::process::Command;
 
 /// The installation prefix of PostgreSQL 17.
@@ -40,6 +40,7 @@ fn older() -> String {
 /// `flags` select the old and the new programs.
 fn check_upgrade(cluster: &Cluster, [old_flags, new_flags]: [&str; 2]) {
     let old = older();
+    eventually("the database is recoverable", || period(cluster).is_object());
     let upgrade = |rest: &str| {
         cluster.cli(&Vec::from_iter(
             format!("addon upgrade shop postgres --yes {rest}").split_whitespace(),
@@ -84,6 +85,8 @@ fn check_upgrade(cluster: &Cluster, [old_flags, new_flags]: [&str; 2]) {
     assert!(told(cluster, "addon verify shop postgres").contains("PostgreSQL 17"));
 
     let listed = || json(cluster, "addon list shop")["addons"][0]["options"]["version"].take();
+    let plan = json(cluster, "addon restore shop postgres --undo --dry-run");
+    assert_eq!(plan["version"], old);
     told(cluster, "addon restore shop postgres --undo --yes");
     assert_eq!(
         (state(), listed()),

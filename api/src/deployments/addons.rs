@@ -137,7 +137,7 @@ fn health(
     let unrestorable = directories
         .unrestorable
         .map(|backup| format!("backup {backup} failed its verification"));
-    let failure = directories.describe_failure(&backups).or(unrestorable);
+    let failure = directories.describe_fault(&backups).or(unrestorable);
     let serving = instances::serving(view, name)?.unwrap_or_default();
     let app = apps::get(view, name)?;
     if let Some(id) = recovery::withheld_addon(view, name)? {

@@ -90,7 +90,7 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
         recoverable: directories.recoverable().pop(),
         verified: directories.last_verified().map(|(_, it)| it.at),
     };
-    if let Some(reason) = directories.describe_failure(&backups) {
+    if let Some(reason) = directories.describe_fault(&backups) {
         let reason = first_line(without_output(&reason));
         entry.alarms.push(AppAlarm::BackupFailed {
             app: app.clone(),

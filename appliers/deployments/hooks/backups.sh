@@ -151,6 +151,7 @@ verify_in_scratch() {
     require_resources "$1"
     method=dump
     if is_physical "$work/dump"; then method='physical backup'; fi
+    if tar -tf "$work/dump" files/server.sql.gz >/dev/null 2>&1; then method='dump of the server'; fi
     start_scratch verify "$ADDON_NAME" || {
         [ $? != 69 ] || exit 69
         skip_if_full

@@ -1,8 +1,8 @@
 # shellcheck shell=sh disable=SC2154 # the hook sets the variables
 # The tools for major upgrades of PostgreSQL. They use pg_dumpall, because an image has the programs of only one version.
 #
-# `upgrade` locks the app out of the running server, and writes $state/outgoing, which `dump` then prints as the backup. Onward
-# restores that into a new directory. The lockout ends with `ensure` or with the server, and Onward cancels the upgrade then.
+# `upgrade` locks the app out of the running server, and points $state/outgoing to the data that `dump` is to print as the backup.
+# Onward restores that into a new directory. The lockout ends with `ensure` or with the server, and Onward cancels the upgrade then.
 
 version() { cat "$state/data/PG_VERSION"; }
 
@@ -31,42 +31,38 @@ end_lockout() {
     [ -e "$state/locked.conf" ] || return 0
     # An `upgrade` that Onward has given up may still be running.
     lock_restore
-    rm -f "$state/outgoing" "$state/outgoing.new"
+    rm -f "$state/outgoing"
     use_rules data/pg_hba.conf
     rm "$state/locked.conf"
 }
 
-copy_server_dump() {
+copy_outgoing() {
     mkdir "$1"
-    pg_dumpall --no-password --quote-all-identifiers --file="$1/server.sql"
-    gzip -1 "$1/server.sql"
-    cp "$state/data/PG_VERSION" "$state/data/pg_hba.conf" "$1"
-}
-
-copy_nested_data() {
-    mkdir "$1"
-    tar -cz -C "$nested" -f "$1/base.tar.gz" .
+    if [ "$(readlink "$state/outgoing")" = data ]; then
+        pg_dumpall --no-password --quote-all-identifiers --file="$1/server.sql"
+        gzip -1 "$1/server.sql"
+        cp "$state/data/PG_VERSION" "$state/data/pg_hba.conf" "$1"
+    else
+        tar -cz -C "$state/outgoing" -f "$1/base.tar.gz" .
+    fi
 }
 
 # Prepares the change to version $1. $2 is `convert`, or `old-data` for what Onward 0.3.0 has kept in $state/data-VERSION.
 upgrade() {
     case $1 in *[!0-9]*) fail "specify a major version, such as 17" ;; esac
-    nested=$state/data-$1
-    if [ "$2" = convert ]; then
-        copy=copy_server_dump size=$(size_of "$state/data")
-        [ -z "$(ls "$state/data/pg_tblspc")" ] || fail "cannot upgrade a server that has tablespaces"
-    else
-        [ -d "$nested" ] || fail "no data of version $1 is kept"
-        copy=copy_nested_data size=$(size_of "$nested")
+    outgoing=data
+    [ "$2" = convert ] || outgoing=data-$1
+    [ -d "$state/$outgoing" ] || fail "no data of version $1 is kept"
+    [ -z "$(ls "$state/$outgoing/pg_tblspc")" ] || fail "cannot upgrade a server that has tablespaces"
+    size=$((2 * $(size_of "$state/$outgoing")))
+    if ! has_space $size || ! (TMPDIR=$state && has_space $size); then
+        fail "an upgrade requires twice the database's size plus 1 GiB of free space"
     fi
-    export TMPDIR="$state"
-    has_space $((2 * size)) || fail "an upgrade requires twice the database's size plus 1 GiB of free space"
     lock_restore
     connect_as_admin
     lock_out
+    ln -sfn "$outgoing" "$state/outgoing"
     flush >/dev/null
-    (print_physical_backup $copy) >"$state/outgoing.new"
-    mv "$state/outgoing.new" "$state/outgoing"
     await_archive
 }
 
@@ -86,7 +82,7 @@ load_sql() {
     $unprivileged sh -c 'echo local all all trust >upgrade.conf'
     # shellcheck disable=SC2046 # no option contains a space
     $unprivileged setpriv --pdeathsig QUIT postgres -D /proc/self/cwd -h '' -k "$PGHOST" -c hba_file=upgrade.conf -c fsync=off \
-        -c max_locks_per_transaction=256 $(server_options) &
+        -c max_locks_per_transaction=256 -c log_min_messages=fatal $(server_options) &
     SCRATCH_PID=$!
     wait_for_server pg_isready
     # The new server already has its administrator. The last line shows that the whole dump has arrived.
@@ -96,7 +92,7 @@ load_sql() {
             $0 = "SET search_path = public, heroku_ext, extensions;"
         }
         { print; previous = $0 }' | query --output=/dev/null 2>../restore.log) || result=failed
-    [ "$result" = loaded ] || fail "the data does not load into PostgreSQL $(cat PG_VERSION): $(tail -n 3 ../restore.log)"
+    [ "$result" = loaded ] || fail "the data does not load into PostgreSQL $(cat PG_VERSION): $(tail -n 3 ../restore.log | paste -sd ' ')"
     vacuumdb --quiet --all --analyze-only
     kill -INT "$SCRATCH_PID"
     wait "$SCRATCH_PID"
@@ -105,7 +101,7 @@ load_sql() {
 
 # Removes what an unfinished upgrade has left. Onward 0.3.0 locked the app out with marked lines in pg_hba.conf.
 remove_upgrade_files() {
-    rm -rf locked.conf outgoing outgoing.new upgrade
+    rm -rf locked.conf outgoing upgrade
     ! grep -qs '# upgrade$' data/pg_hba.conf || $unprivileged sed -i '/# upgrade$/d' data/pg_hba.conf
 }
 

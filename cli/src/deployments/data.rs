@@ -82,6 +82,9 @@ async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
                 _ => Tone::Fair,
             };
             let state = match &copy.version {
+                Some(version) if copy.kept_by_upgrade => {
+                    format!("{} (old data of version {version})", copy.state)
+                }
                 Some(version) => format!("{} (version {version})", copy.state),
                 None => copy.state.clone(),
             };

@@ -30,6 +30,9 @@ fn details(app: &str, plan: &Plan) -> Details {
     if let Some(backup) = plan.backup {
         details = details.field("backup", backup);
     }
+    if let Some(version) = &plan.version {
+        details = details.field("server version", format!("changes to {}", printable(version)));
+    }
     if let Some(present) = &plan.present_data {
         let node = plan
             .node

@@ -170,3 +170,12 @@ fn lines_of_a_log_are_whole_for_programs() {
     assert_eq!(texts, ["first", "second", "", "third"]);
     assert_eq!(setting.run(&["logs", "hello"]).output, "first\nsecond\n\nthird");
 }
+
+#[test]
+fn a_restore_into_another_app_never_replaces_the_original() {
+    for source in ["4", "--undo"] {
+        let arguments = ["addon", "restore", "shop", "postgres", source, "--into", "copy"];
+        let refusal = super::parse(&arguments, None).err().map(|it| it.to_string());
+        assert!(refusal.is_some_and(|it| it.contains("cannot be used with")));
+    }
+}

@@ -316,11 +316,11 @@ alarms! {
     }
 
     /// A WAL archive covers less than its recovery period, to stay within its budget.
-    ArchiveShortened { app: Name, owner: Name, addon: String, budget_mib: u64 }
+    ArchiveShortened { app: Name, owner: Name, addon: String, budget_mib: u64, has_period: bool }
     ("wal_budget", "apps", Warning, "addon-backups.md#limit-the-archive") {
         about(App, app, format!(
-            "the WAL archive of add-on `{addon}` of app `{owner}` has reached its budget of {budget_mib} MiB, so its oldest \
-             times are no longer recoverable"
+            "the WAL archive of add-on `{addon}` of app `{owner}` has reached its budget of {budget_mib} MiB, so {}",
+            if *has_period { "its oldest times are no longer recoverable" } else { "no time is recoverable until the next backup" }
         ))
         .command(": if the servers have the space, run ", format!("addon set {owner} {addon} --archive-budget {}M", budget_mib * 2))
     }

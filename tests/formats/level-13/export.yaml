@@ -1,4 +1,4 @@
-# 388 objects at revision 732
+# 388 objects at revision 734
 ---
 kind: settings
 alarms:
@@ -5364,7 +5364,7 @@ kind: app
 name: hello
 spec:
   source:
-    repository: /tmp/onward-format.r4D42r/hello-site/.git
+    repository: /tmp/onward-format.txPZXF/hello-site/.git
     ref: main
   build: python3 build.py
   run: exec python3 serve.py
@@ -5425,7 +5425,7 @@ kind: app
 name: keeper
 spec:
   source:
-    repository: /tmp/onward-format.r4D42r/hello-site/.git
+    repository: /tmp/onward-format.txPZXF/hello-site/.git
     ref: main
   before: echo prepared
   jobs:
@@ -5456,7 +5456,7 @@ kind: app
 name: never
 spec:
   source:
-    repository: /tmp/onward-format.r4D42r/hello-site/.git
+    repository: /tmp/onward-format.txPZXF/hello-site/.git
     ref: main
   run: exec sleep 600
   protocol: http

@@ -117,6 +117,7 @@ pub(crate) fn archive(view: &dyn View, name: &Name, row: &Directories) -> Result
             owner,
             addon,
             budget_mib,
+            has_period: !row.recoverable().is_empty(),
         });
     } else if archive.is_unbounded && archive.budget.is_some_and(|it| archive.bytes > it) {
         let size_mib = archive.bytes >> 20;

@@ -64,6 +64,7 @@ fn copies(
             .usage
             .filter(|_| copy.observed.kind != Kind::InPlace);
         let usage = measured.get(&copy.id()).copied().or(recorded);
+        let server = versions.of_copy(copy.id());
         DataCopy {
             copy: copy.id().to_string(),
             generation: copy.observed.identity.generation,
@@ -71,7 +72,8 @@ fn copies(
             node: copy.node.0,
             path: copy.observed.path.clone(),
             size: usage.map(|usage| usage.bytes),
-            version: versions.of_copy(copy.id()).map(|it| it.version.clone()),
+            version: server.map(|it| it.version.clone()),
+            kept_by_upgrade: server.and_then(|it| versions.kept(row, &it.version)) == Some(copy),
             written_at: usage
                 .map(|it| it.written_at)
                 .filter(|at| *at != Millis(0))
@@ -95,6 +97,7 @@ fn copies(
             path: data.path,
             size: None,
             version: None,
+            kept_by_upgrade: false,
             written_at: None,
         };
         copies.insert(0, unlisted);

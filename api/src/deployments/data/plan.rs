@@ -21,7 +21,7 @@ use onward_statemachine::deployments::data::{
     self, BackupCommand, DirectoryCommand, LoadStep, Operation, Purpose,
 };
 use onward_statemachine::deployments::nodes::{self, Requirements};
-use onward_statemachine::deployments::{agents, instances, releases};
+use onward_statemachine::deployments::{addons, agents, instances, releases};
 use onward_statemachine::machines::registry::Selector;
 use onward_statemachine::operations::{self, Step};
 use onward_statemachine::{Command, Fault, Millis, NodeId, Outcome, Refusal, View, idempotency};
@@ -182,6 +182,15 @@ fn rehearse(
             as_of = usage.map(|it| it.written_at).filter(|at| *at != Millis(0));
         }
         _ => {}
+    }
+    let versions = data::versions(view, name)?;
+    let server = match first {
+        Operation::Switch { to: Some(id), .. } => versions.of_copy(*id),
+        _ => plan.backup.and_then(|number| versions.of_backup(number)),
+    };
+    if let Some((server, id)) = server.zip(addons::served_by(view, name)?) {
+        let present = addons::configuration(view, &id)?.applied.version;
+        plan.version = Some(server.version.clone()).filter(|it| Some(it) != present.as_ref());
     }
     plan.as_of = as_of.map(time);
     plan.present_data = Some(present_data.to_owned());

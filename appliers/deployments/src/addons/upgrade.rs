@@ -7,6 +7,7 @@ use super::hook::{AddonHook, default_image};
 use super::operations::{Operation, propose};
 use super::provision::{failed_deploy, running_spec};
 use super::service::VERSION;
+use onward_formats::reason::last_line;
 use onward_node::CallError;
 use onward_node::applier::Pass;
 use onward_statemachine::deployments::addons::{Service, Upgrade};
@@ -112,6 +113,16 @@ impl Operation<'_> {
         let own = last.filter(|it| it.began_at >= self.row.requested_at);
         match own.and_then(|it| it.end) {
             Some((_, operations::Outcome::Succeeded)) => Ok(()),
+            Some((
+                _,
+                operations::Outcome::Failed(operations::Failure::Data(data::Failure::Reverted(why))),
+            )) => {
+                let why = why.to_string();
+                Err(format!(
+                    "version {version} does not start, so nothing was changed: {}",
+                    last_line(&why)
+                ))
+            }
             Some((_, operations::Outcome::Failed(failure))) => Err(failure.to_string()),
             Some(_) => Err(data::Failure::Canceled.to_string()),
             None => match self
@@ -168,8 +179,10 @@ impl Operation<'_> {
         (running, next): (&Spec, &Spec),
     ) -> Result<(), String> {
         if next.container.base_image == running.container.base_image {
-            self.run_in_instance(service, &["./hook", "check", version], None)
-                .await?;
+            let checked = self
+                .run_in_instance(service, &["./hook", "check", version], None)
+                .await;
+            checked.map_err(|why| last_line(&why).to_owned())?;
         }
         let method = match upgrade {
             Upgrade::Convert => "convert",
@@ -178,7 +191,7 @@ impl Operation<'_> {
         let words = ["./hook", "upgrade", version, method];
         match self.node.run_to_end(self.pass, &service.app, &words, None).await {
             None => Err("the upgrade was interrupted".to_owned()),
-            Some(exit) if exit.status != 0 => Err(exit.describe()),
+            Some(exit) if exit.status != 0 => Err(last_line(&exit.describe()).to_owned()),
             Some(_) => Ok(()),
         }
     }

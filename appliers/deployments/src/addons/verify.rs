@@ -23,8 +23,10 @@ const CORRUPT: i32 = 67;
 const UNAVAILABLE: i32 = 69;
 /// The maximum size of the WAL that is replayed, as it is stored.
 const WAL_BYTES_MAX: u64 = 1 << 30;
-/// What programs print if the machine fails them. The last two are from the built-in hooks.
-const SHORTAGES: [&str; 8] = [
+/// What programs print if the machine fails them, or lacks a tool. The last two are from the built-in hooks.
+const SHORTAGES: [&str; 10] = [
+    ": not found",
+    ": command not found",
     "no space left on device",
     "disk quota exceeded",
     "cannot allocate memory",
@@ -199,6 +201,7 @@ mod tests {
     #[test]
     fn only_evidence_about_the_data_fails_a_backup() {
         for (errors, outcome) in [
+            ("./hook: 954: wc: not found", VerifyOutcome::Skipped),
             (
                 "tar: files/base.tar.gz: Cannot write: No space left on device",
                 VerifyOutcome::Skipped,

@@ -25,7 +25,8 @@ pub struct Restore {
     #[arg(long, value_name = "TIME", value_parser = point, conflicts_with_all = ["backup", "undo"])]
     to: Option<Point>,
     /// Recover into the add-on of this other app, and leave the original running
-    #[arg(long, value_name = "OTHER_APP", requires = "to", conflicts_with = "dry_run")]
+    // Clap waives `requires` if the required argument conflicts with one that is present.
+    #[arg(long, value_name = "OTHER_APP", requires = "to", conflicts_with_all = ["backup", "undo", "dry_run"])]
     into: Option<String>,
 }
 
@@ -80,14 +81,17 @@ pub(super) async fn restore(
         let Some(Point(to)) = to else {
             return backups::restore_own(session, source, options).await;
         };
+        archive_until(session, &target, &source, to).await?;
         let node = options.node(session).await?;
         return plan::show(session, &source, Planned::Recovery(to), node).await;
     }
+    let version = target.get(&session.client).await?.options.version;
     let Some(Point(to)) = to else {
         if options.is_default() {
             wait_until_observed(session, &target, &source).await?;
         }
         backups::restore_own(session, source, options).await?;
+        report_version(session, &target, version).await;
         return wait_for_standbys(session, &target).await;
     };
     let destination = Target {
@@ -128,8 +132,23 @@ pub(super) async fn restore(
         ))),
         requested => {
             backups::arrive(session, &service, &requested?).await?;
+            report_version(session, &target, version).await;
             wait_for_standbys(session, &destination).await
         }
+    }
+}
+
+/// Data from before a major upgrade brings its version back.
+async fn report_version(session: &mut Session<'_>, target: &Target, before: Option<String>) {
+    let addon = target.get(&session.client).await.ok();
+    if let Some(version) = addon
+        .and_then(|it| it.options.version)
+        .filter(|it| Some(it) != before.as_ref())
+    {
+        session.output.message(&format!(
+            "{target} now runs version {}, which this data requires",
+            printable(&version)
+        ));
     }
 }
 

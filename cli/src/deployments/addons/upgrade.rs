@@ -55,14 +55,19 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
         }
         ran => printable(ran?.0.trim()).to_string(),
     };
+    let copies = session.client.app_data_copies(&service).await?.value.copies;
+    let kept = copies
+        .iter()
+        .find(|it| it.kept_by_upgrade && it.version.as_ref() == Some(&version));
+    let place = kept.map_or(String::new(), |it| {
+        format!(" in {} on node {}", printable(&it.path), it.node)
+    });
     if delete_old_data {
         session.output.confirm(
-            &format!("permanently delete the kept data of version {version} of {target}"),
+            &format!("permanently delete the kept data of version {version} of {target}{place}"),
             yes,
         )?;
-        let mut copies = session.client.app_data_copies(&service).await?.value.copies;
-        copies.retain(|it| it.version.as_ref() == Some(&version) && it.state != "deleting");
-        match copies.iter().max_by_key(|it| it.generation) {
+        match kept {
             Some(kept) => drop(data::delete_copy(session, &service, &kept.copy, kept.node).await?),
             // Onward 0.3.0 has kept it inside the current directory.
             None => {
@@ -70,12 +75,12 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             }
         }
         return session.output.done(&json!({"deleted": version}), |_| {
-            format!("{target}: deleted the data of version {version}")
+            format!("{target}: deleted the data of version {version}{place}")
         });
     }
     let what = if use_old_data {
         format!(
-            "return {target} to its old data of version {version}, which lacks all writes since the upgrade"
+            "return {target} to its old data of version {version}{place}, which lacks all writes since the upgrade"
         )
     } else {
         format!("upgrade {target} from version {present} to {version}; the app cannot connect meanwhile")

@@ -124,7 +124,7 @@ actions![
     data::unreplicate Database 1,
     data::switch_over Database 2,
     data::promote Database 1,
-    data::upgrade Database 1,
+    data::upgrade Database 3,
     data::rotate_password Database 1,
     nodes::drain Host 1,
     nodes::evacuate Host 2,

@@ -222,6 +222,9 @@ pub struct DataCopy {
     /// The major version of the database in it, if the add-on now runs another one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
+    /// Whether an upgrade with `use_old_data` returns to this copy.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kept_by_upgrade: bool,
 }
 
 /// The app data that depends on a node.

@@ -68,6 +68,9 @@ pub struct Plan {
     /// The time of the new data, which lacks all later writes. Omitted for a move, which keeps them all.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub as_of: Option<Time>,
+    /// The major version to which the database would change.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
     /// What would become of the present data: `moved`, `kept_as_copy`, `kept_as_backup`, or `unavailable` if the app has none
     /// that it can use.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -134,6 +134,19 @@ impl Directories {
         (is_unusable && reported.is_empty()).then_some(*at)
     }
 
+    /// As [`describe_failure`](Directories::describe_failure), except for a cancellation that has left the app as it was.
+    pub fn describe_fault(&self, backups: &Backups) -> Option<String> {
+        let is_canceled = backups
+            .failure
+            .as_ref()
+            .is_some_and(|(_, reported)| reported.is_empty())
+            && matches!(
+                self.last_failure,
+                Some(Failure::Canceled | Failure::Reverted(StartFailure::Canceled))
+            );
+        self.describe_failure(backups).filter(|_| !is_canceled)
+    }
+
     /// Why the last backup or restore failed. [`Backups`] has the text if a node has reported it, and is otherwise blank.
     pub fn describe_failure(&self, backups: &Backups) -> Option<String> {
         let (_, reported) = backups.failure.as_ref()?;

@@ -54,6 +54,8 @@ pub struct Versions {
     copies: BTreeMap<Uuid, Server>,
     /// By the last backup of each version.
     backups: BTreeMap<u64, Server>,
+    /// For each version, the copy that the upgrade away from it has left, or else its undo.
+    kept: BTreeMap<String, Uuid>,
 }
 
 pub(super) const VERSIONS: Table<Name, Versions> = Table::new(keys::DATA_VERSIONS, "data versions");
@@ -72,17 +74,28 @@ impl Versions {
         self.copies.get(&id)
     }
 
-    /// The latest copy of a version that is not the current one.
-    pub fn kept<'a>(&self, row: &'a Directories, version: &str) -> Option<&'a Directory> {
-        let is_kept = |copy: &&Directory| {
-            self.of_copy(copy.id()).is_some_and(|it| it.version == version)
-                && copy.order != Some(Order::Delete)
-        };
-        let kept = row.copies.iter().filter(is_kept);
-        kept.max_by_key(|copy| copy.observed.identity.generation)
+    /// `None` if the backup has the current version.
+    pub fn of_backup(&self, number: u64) -> Option<&Server> {
+        self.backups.range(number..).next().map(|(_, server)| server)
     }
 
-    fn commit(&mut self, row: &Directories, VersionChange { from, to, .. }: VersionChange, last_backup: u64) {
+    /// The copy to which a request for the old data of a version refers.
+    pub fn kept<'a>(&self, row: &'a Directories, version: &str) -> Option<&'a Directory> {
+        let id = *self.kept.get(version)?;
+        self.of_copy(id)?;
+        row.copy(id).filter(|it| it.order != Some(Order::Delete))
+    }
+
+    fn commit(&mut self, row: &Directories, change: VersionChange, last_backup: u64) {
+        let VersionChange { from, to, source } = change;
+        let is_taken = self
+            .kept
+            .get(&from.version)
+            .and_then(|id| row.copy(*id))
+            .is_some();
+        if let Some(former) = row.undo_copy().filter(|_| source.is_some() || !is_taken) {
+            self.kept.insert(from.version.clone(), former.id());
+        }
         let has_data = |copy: &&Directory| {
             !copy.observed.is_empty && !matches!(copy.observed.kind, Kind::Temporary { .. })
         };
@@ -198,9 +211,9 @@ impl Draft<'_> {
         let needed = match purpose {
             Purpose::Move => None,
             Purpose::Use => versions.of_copy(id),
-            Purpose::Restore { .. } | Purpose::Failover { .. } => backup
-                .and_then(|number| versions.backups.range(number..).next())
-                .map(|(_, server)| server),
+            Purpose::Restore { .. } | Purpose::Failover { .. } => {
+                backup.and_then(|it| versions.of_backup(it))
+            }
         };
         if let Some(to) = needed.filter(|_| versions.change.is_none())
             && let Some(from) = self.running_server()?.filter(|it| it.version != to.version)
