@@ -301,6 +301,32 @@ fn no_commit_is_lost_when_the_primary_or_all_servers_fail() {
 
 #[test]
 #[ignore = "takes minutes: make nightly"]
+fn the_primary_takes_the_backups_while_the_service_app_is_down() {
+    let cluster = start(1, 3, &[]);
+    let members = create(&cluster, "");
+    let backups = || json(&cluster, "addon backups shop postgres");
+    eventually("the first backup is stored", || {
+        backups()["default_backup"].is_u64() && backups()["backing_up"] == false
+    });
+    let first = backups()["default_backup"].as_u64();
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    send(&machine(&cluster, &members[0]), Signal::SIGKILL);
+    eventually_within(PATIENCE, "a backup follows the failover", || {
+        backups()["default_backup"].as_u64() > first
+    });
+    told(&cluster, "addon backup shop postgres");
+
+    told(&cluster, "addon add copy postgres");
+    let service = service_app(&cluster, "shop");
+    let directory = tempfile::tempdir().expect("a directory");
+    let file = directory.path().join("backup.tar.gz").display().to_string();
+    told(&cluster, &format!("app download {service} --file {file}"));
+    told(&cluster, &format!("addon import copy postgres {file} --yes"));
+    assert_eq!(sql(&cluster, "copy", "SELECT count(*) FROM orders"), "1");
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
 fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
     let cluster = start(1, 4, &[]);
     told(&cluster, "settings set apps.lost_after_s=3");

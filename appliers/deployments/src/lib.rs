@@ -24,6 +24,7 @@ mod pushes;
 mod scheduler;
 mod schedules;
 mod snapshot;
+mod stand_in;
 mod state;
 mod teams;
 #[cfg(test)]

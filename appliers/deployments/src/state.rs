@@ -3,6 +3,7 @@
 use crate::desired::Usage;
 use crate::groups::{Group, Services};
 use crate::schedules::{self, Scheduled};
+use crate::stand_in::StandIn;
 use onward_runner_drivers::InstanceId;
 use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::{self, Name, ProcessName, Reserve, Scale};
@@ -15,7 +16,7 @@ use onward_statemachine::deployments::instances::{
 use onward_statemachine::deployments::nodes::Requirements;
 use onward_statemachine::deployments::{agents, jobs, releases};
 use onward_statemachine::machines::registry::Selector;
-use onward_statemachine::{Fault, Millis, NodeId, View};
+use onward_statemachine::{Fault, Millis, NodeId, Revision, View};
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -108,6 +109,10 @@ pub(crate) struct Membership {
     pub(crate) taken: BTreeSet<NodeId>,
     /// Whether an earlier member needs a node too. Two that are placed in the same pass could get the same one.
     pub(crate) must_wait: bool,
+    /// Whether this is the service app, and the primary takes its backups.
+    pub(crate) has_stand_in: bool,
+    /// Set for that primary.
+    pub(crate) stands_in: Option<StandIn>,
 }
 
 impl Membership {
@@ -125,7 +130,10 @@ impl Membership {
                 !homes.contains_key(earlier) && apps::get(view, earlier)?.is_some_and(|row| row.running);
         }
         let taken = data::nodes_of_other_members(view, &group, app)?;
+        let stand_in = StandIn::read(view, &group)?;
         Ok(Some(Box::new(Membership {
+            has_stand_in: stand_in.is_some() && app == group.service(),
+            stands_in: stand_in.filter(|it| it.member == *app),
             id,
             group,
             homes,
@@ -203,6 +211,17 @@ impl App {
             Some(group) => group.home,
             None => self.data.as_ref().map(|data| data.node),
         }
+    }
+
+    pub(crate) fn has_stand_in(&self) -> bool {
+        self.member.as_ref().is_some_and(|it| it.has_stand_in)
+    }
+
+    /// The service app's backup that this member is to take. A request for its own directory comes first.
+    pub(crate) fn foreign_backup(&self) -> Option<(Revision, &apps::Backup)> {
+        let stand_in = self.member.as_ref()?.stands_in.as_ref()?;
+        let is_free = self.admits(data::Work::Maintenance);
+        Some((stand_in.asked.filter(|_| is_free)?, &stand_in.backup))
     }
 
     /// Whether nothing can be using its data.

@@ -96,10 +96,10 @@ fn abandoned_build(app: &App) -> Option<(NodeId, (builds::Number, u32))> {
 }
 
 fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
-    if app.backups.holds_app() && !app.is_idle() {
+    if app.has_stand_in() || (app.backups.holds_app() && !app.is_idle()) {
         return None;
     }
-    if let Some(requested) = app.backups.asked {
+    if let Some(requested) = app.backups.asked.or(app.foreign_backup().map(|(at, _)| at)) {
         let node = app.data.as_ref()?.node;
         let mut active = app.serving.web().chain(&app.serving.active);
         let instance = active
@@ -174,6 +174,9 @@ pub(crate) fn assigned_apps(
     if let Some(group) = &app.group {
         // A service needs a lease if its group may fail over.
         declared.backup.failover = group.backup.failover;
+    }
+    if let Some((_, backup)) = app.foreign_backup() {
+        declared.backup.run.clone_from(&backup.run);
     }
     let declared = match old {
         Some(old) if *old.declared == declared => Arc::clone(&old.declared),

@@ -1,6 +1,7 @@
 //! Turns the reports of a node into commands.
 
 use super::queries::files_quota;
+use crate::stand_in;
 use onward_runner::{Report, StepId};
 use onward_statemachine::deployments::addons::replication;
 use onward_statemachine::deployments::apps::{self, Findings, Name};
@@ -10,7 +11,7 @@ use onward_statemachine::deployments::{builds, jobs, nodes, releases};
 use onward_statemachine::{Command, Fault, NodeId, View, files, system};
 
 /// The commands to propose, in order.
-pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<Vec<Command>, Fault> {
+pub(super) fn commands(view: &dyn View, node: NodeId, mut report: Report) -> Result<Vec<Command>, Fault> {
     let fence = |id: StepId| Fence {
         app: id.app,
         rollout: id.rollout,
@@ -19,6 +20,12 @@ pub(super) fn commands(view: &dyn View, node: NodeId, report: Report) -> Result<
         node,
     };
     let backups = |app, command| Command::AppData(data::Command::Backups { app, command });
+    if let Report::BackupTaken { app, requested, .. }
+    | Report::BackupStored { app, requested, .. }
+    | Report::DataTaskFailed { app, requested, .. } = &mut report
+    {
+        *app = stand_in::requester(view, app, *requested)?;
+    }
     let command = match report {
         Report::Offer(offer, None) => Command::Nodes(nodes::Command::ReportOffer { node, offer }),
         Report::Offer(offer, Some(capacity)) => Command::Batch(vec![

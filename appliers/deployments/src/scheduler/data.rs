@@ -104,7 +104,8 @@ impl Step<'_, '_> {
             } else {
                 "backup failed: the app has no data".to_owned()
             };
-            let has_failed = self.home().is_none() && !mutant::on(Mutant::BackupAwaitsLostNode);
+            let has_failed =
+                self.home().is_none() && !app.has_stand_in() && !mutant::on(Mutant::BackupAwaitsLostNode);
             return has_failed.then(|| self.fail(asked, &reason));
         }
         match (&app.directories.operation, &app.backups.restoring) {
@@ -112,6 +113,7 @@ impl Step<'_, '_> {
             (Some(Operation::Load(load)), _) => self.load(load),
             (Some(Operation::Revert { .. }), Some(restoring)) => self.once_stopped(restoring),
             (operation, Some(restoring)) => self.restore(operation.as_ref(), restoring),
+            (None, None) if self.home().is_none() && app.has_stand_in() => self.back_up(),
             (_, None) if self.home().is_none() => self.fail_over(),
             (None, None) if app.is_external && app.directories.problem().is_some() => {
                 let app = self.name.clone();
@@ -337,7 +339,7 @@ impl Step<'_, '_> {
         self.app.addon.as_ref().is_some_and(|addon| {
             !addon.has_been_ready()
                 || (addon.state == addons::State::Creating && addon.failure.is_none())
-                || self.app.rollout.is_some()
+                || (self.app.rollout.is_some() && !self.app.has_stand_in())
                 || self
                     .app
                     .member
@@ -398,8 +400,9 @@ impl Step<'_, '_> {
             .as_ref()
             .filter(|_| app.is_asleep() && app.live.is_empty())
             .map(|it| it.since);
-        let is_in_use =
-            !app.serving.active.is_empty() || app.services.as_ref().is_some_and(|it| it.any_serves);
+        let is_in_use = !app.serving.active.is_empty()
+            || app.has_stand_in()
+            || app.services.as_ref().is_some_and(|it| it.any_serves);
         (is_in_use || slept_at > last).then(|| BackupCommand::Ask.on(self.name))
     }
 }

@@ -15,15 +15,12 @@ pub enum KnownFault {
     MemberRecovery,
     /// The former members of a database are deleted, although the service app has lost its copy since
     RetiredMembers,
-    /// The backup of a replicated database copies the files of a service app that is behind and cannot start
-    StaleMemberBackup,
 }
 
 impl KnownFault {
     pub fn explains(self, check: Check) -> bool {
         match self {
             KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Effects),
-            KnownFault::StaleMemberBackup => check == Check::Effects,
             KnownFault::MemberRecovery => check == Check::Progress,
             KnownFault::RetiredMembers => check == Check::Durability,
         }

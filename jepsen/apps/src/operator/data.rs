@@ -2,13 +2,11 @@
 
 use super::{Call, Done};
 use crate::checks::Check;
-use crate::checks::known::KnownFault;
 use crate::workloads;
 use onward_api::wire::app_data::{Backups, Copies};
 use onward_statemachine::deployments::addons::{self, Options, Upgrade, replication};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{self, TaskFiles};
-use onward_statemachine::deployments::instances;
 use onward_statemachine::operations::{self, Fact, Id, Operation, Outcome};
 use onward_statemachine::{Command, NodeId, access};
 use serde_json::{Value, json};
@@ -66,16 +64,6 @@ pub async fn back_up(call: &Call) -> Done {
     let mut state = call.site.lock();
     let mut kept = state.read(|view| data::backups(view, &app)).kept.into_iter();
     let backup = kept.find(|it| operation.facts.contains(&Fact::Backup(it.number)))?;
-    let is_replicated = state
-        .read(|view| replication::get(view, &workloads::database()))
-        .is_some();
-    if is_replicated
-        && state
-            .read(|view| instances::serving(view, &app))
-            .is_none_or(|it| it.active.is_empty())
-    {
-        state.excuse(&app, KnownFault::StaleMemberBackup);
-    }
     let content = state
         .unpacked(backup.digest, &TaskFiles::None)
         .unwrap_or_default();
