@@ -11,7 +11,7 @@ use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::data::{self, Backups, Data};
 use onward_statemachine::deployments::instances::groups::{self, Obstacle};
 use onward_statemachine::deployments::instances::{
-    self, Instance, Kind, Ordinal, Reservation, Rollout, RolloutNumber, Scaling, Serving, State,
+    self, Instance, Kind, Ordinal, Reservation, Rollout, RolloutNumber, Scaling, Serving, State, Step,
 };
 use onward_statemachine::deployments::nodes::Requirements;
 use onward_statemachine::deployments::{agents, jobs, releases};
@@ -211,6 +211,18 @@ impl App {
             Some(group) => group.home,
             None => self.data.as_ref().map(|data| data.node),
         }
+    }
+
+    /// Whether a replica is about to serve.
+    pub(crate) fn is_starting(&self) -> bool {
+        self.rollout.as_ref().is_some_and(|(_, it)| {
+            it.failures == 0 && matches!(it.step, Step::Starting | Step::Checking | Step::Switching)
+        })
+    }
+
+    /// Whether it is a database member that does not run. Its files may be outdated, so they make no backup.
+    pub(crate) fn is_idle_member(&self) -> bool {
+        self.member.is_some() && self.serving.active.is_empty() && !self.backups.holds_app()
     }
 
     pub(crate) fn has_stand_in(&self) -> bool {

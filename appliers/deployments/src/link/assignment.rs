@@ -106,11 +106,8 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
             .find(|active| active.node == node)
             .map(|active| active.ordinal);
         // Without a replica, the node would copy the files, although the app can soon write a dump.
-        let writes_dumps = app.member.is_some() || (app.running && app.backup.run.is_some());
-        let is_starting = app.rollout.as_ref().is_some_and(|(_, it)| {
-            it.failures == 0 && matches!(it.step, Step::Starting | Step::Checking | Step::Switching)
-        });
-        if instance.is_none() && is_starting && writes_dumps {
+        let writes_dumps = app.running && app.backup.run.is_some();
+        if app.is_idle_member() || (instance.is_none() && app.is_starting() && writes_dumps) {
             return None;
         }
         return Some((node, DataTask::Backup { requested, instance }));

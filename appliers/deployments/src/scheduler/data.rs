@@ -94,6 +94,10 @@ impl Step<'_, '_> {
             .asked
             .filter(|_| !is_about_to_fail(self.observed, app))
         {
+            if app.is_idle_member() && !app.is_starting() && !app.has_stand_in() && self.home().is_some() {
+                let reason = "backup failed: this member of a replicated database is not running, and no primary can take its place";
+                return Some(self.fail(asked, reason));
+            }
             let reason = if app.is_external && !app.running {
                 format!(
                     "backup failed: the add-on's service app is stopped; run `onward app start {}`",

@@ -319,8 +319,10 @@ fn is_of_earlier_owner(
     let Some(marker) = directory.marker.filter(|it| it.store == store) else {
         return false;
     };
-    let recorded = record.copies.iter().map(|(copy, _)| copy.identity);
-    let is_recorded = recorded
+    // A name is claimed only while no copies are recorded, so an older one got there by a report that was delayed.
+    let copies = record.copies.iter().filter(|_| marker.claim >= claim);
+    let is_recorded = copies
+        .map(|(copy, _)| copy.identity)
         .chain(record.current)
         .any(|it| it.id == marker.identity.id);
     let is_claimed = claim.is_some_and(|claim| claim != Revision(0));

@@ -124,12 +124,12 @@ impl State {
                 event: DirectoryEvent::Advanced { operation },
                 ..
             } => {
-                if let Operation::Unpack {
-                    purpose: Purpose::Failover { .. },
-                } = **operation
-                {
-                    self.ledger(app).is_failing_over = true;
-                    self.expect_restore(app);
+                if let Operation::Unpack { purpose } = **operation {
+                    let is_failover = matches!(purpose, Purpose::Failover { .. });
+                    self.ledger(app).is_failing_over = is_failover;
+                    if is_failover {
+                        self.expect_restore(app);
+                    }
                 }
             }
             data::Event::Directories {
