@@ -409,9 +409,9 @@ mod tests {
                 Event::Start(start) | Event::Empty(start) => start,
                 _ => continue,
             };
-            if event.name().as_ref() == element.as_bytes() {
+            if event.name().as_ref() == element {
                 let value = event.try_get_attribute(attribute).expect("attributes are quoted");
-                found.extend(value.map(|value| String::from_utf8_lossy(&value.value).into_owned()));
+                found.extend(value.map(|value| value.value.into_owned()));
             }
         }
     }

@@ -217,7 +217,7 @@ async fn write(writer: usize, endpoints: Vec<SocketAddr>, seen: Arc<WriteLog>) {
     let values = Values::new(load::VALUE_BYTES);
     let mut place = writer;
     let mut client = None;
-    for number in 0_u64.. {
+    for number in 0..u64::MAX {
         let value = values.of(number);
         let key = format!("handover-{writer}-{number}");
         let deadline = Instant::now() + WRITE_DEADLINE;

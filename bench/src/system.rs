@@ -273,7 +273,7 @@ impl Access {
         let token = token_file.map(std::fs::read_to_string).transpose()?;
         let mut roots = RootCertStore::empty();
         roots.add(CertificateDer::from_pem_file(ca_file)?)?;
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = onward_formats::tls::provider();
         let client = ClientConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)

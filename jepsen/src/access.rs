@@ -79,7 +79,7 @@ pub(crate) fn etcd_credentials() -> Option<(ClientConfig, &'static str)> {
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(authorities.flatten());
     onward_access::use_ring();
-    let tls = ClientConfig::builder()
+    let tls = onward_formats::tls::client()
         .with_root_certificates(roots)
         .with_no_client_auth();
     Some((tls, secret.as_str()))

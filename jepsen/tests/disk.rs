@@ -230,7 +230,7 @@ impl Writers {
             let (client, http, acknowledged) = (node.client.clone(), node.http, acknowledged.clone());
             let round = round.to_owned();
             tasks.spawn(async move {
-                for count in 0.. {
+                for count in 0..u64::MAX {
                     let key = format!("{round}-{writer}-{count}");
                     if put(&client, http, &key, bytes).await {
                         acknowledged.lock().expect("not poisoned").insert(key);

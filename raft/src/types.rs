@@ -25,6 +25,8 @@ impl RaftTypeConfig for TypeConfig {
     type Term = u64;
     type LeaderId = LeaderId;
     type Vote = Vote;
+    type Membership = Membership;
+    type MembershipEdit = openraft::ChangeMembers<u64, PeerNode>;
     type Payload = EntryPayload;
     type Entry = Entry;
     type AsyncRuntime = Runtime;
@@ -42,11 +44,11 @@ impl RaftTypeConfig for TypeConfig {
 pub(crate) type LeaderId = leader_id_adv::LeaderId<u64, u64>;
 pub(crate) type Vote = openraft::impls::Vote<LeaderId>;
 pub(crate) type LogId = openraft::LogId<LeaderId>;
-pub(crate) type EntryPayload = openraft::EntryPayload<Payload, u64, PeerNode>;
+pub(crate) type EntryPayload = openraft::EntryPayload<Payload, Membership>;
 pub(crate) type Entry = openraft::Entry<LeaderId, EntryPayload>;
 pub(crate) type Membership = openraft::Membership<u64, PeerNode>;
-pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, u64, PeerNode>;
-pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, u64, PeerNode>;
+pub(crate) type StoredMembership = openraft::StoredMembership<LeaderId, Membership>;
+pub(crate) type SnapshotMeta = openraft::SnapshotMeta<LeaderId, Membership>;
 
 /// The bytes of an encoded envelope, and when they passed through this process, which is not stored.
 #[derive(Clone, Serialize, Deserialize)]

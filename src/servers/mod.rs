@@ -434,7 +434,7 @@ impl Node {
         self.follow(|config| Catalogs::new(&config.dns), applier::drive);
         self.follow(
             |Config { dns, .. }| {
-                Some((dns.notify.clone(), dns.zone.parse().ok()?)).filter(|_| !dns.notify.is_empty())
+                (!dns.notify.is_empty()).then_some((dns.notify.clone(), dns.zone.parse().ok()?))
             },
             |(secondaries, zone), context| applier::drive(Notifier::new(secondaries, zone), context),
         );

@@ -184,7 +184,7 @@ fn part(headers: &HeaderMap, tag: &str, size: u64) -> Part {
     let range = headers.get(header::RANGE).filter(|_| !other);
     let range = range.and_then(|range| parse_range_header(range.to_str().ok()?).ok());
     // An invalid range is ignored, and multiple ranges may be.
-    let Some(range) = range.filter(|range| range.ranges.len() == 1) else {
+    let Some(range) = range.filter(|range| range.len() == 1) else {
         return Part::Whole;
     };
     match range.validate(size).as_deref() {

@@ -8,7 +8,6 @@ use axum::serve::Listener;
 use chrono::{TimeDelta, Utc};
 use http::HeaderMap;
 use rcgen::{BasicConstraints, CertificateParams, IsCa, Issuer, KeyPair, date_time_ymd};
-use rustls::ServerConfig;
 use rustls::pki_types::PrivateKeyDer;
 use sha2::{Digest, Sha256};
 use std::fmt::Write;
@@ -81,7 +80,7 @@ async fn serve_at(router: Router, ahead: TimeDelta, issued: TimeDelta) -> TlsSer
     let chain = vec![own.der().clone(), authority.der().clone()];
     let own_key = PrivateKeyDer::try_from(own_key.serialize_der()).expect("a key");
     onward_access::use_ring();
-    let tls = ServerConfig::builder()
+    let tls = onward_formats::tls::server()
         .with_no_client_auth()
         .with_single_cert(chain, own_key)
         .expect("a chain and its key");

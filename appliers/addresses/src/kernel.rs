@@ -7,8 +7,8 @@ use nix::ifaddrs::{InterfaceAddress, getifaddrs};
 use nix::net::if_::InterfaceFlags;
 use nix::sys::socket::{LinkAddr, SockaddrStorage};
 use onward_statemachine::services::addresses::{Mode, Spec};
-use rtnetlink::Handle;
-use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage, CacheInfo};
+use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
+use rtnetlink::{AddressMessageBuilder, Handle};
 use std::net::IpAddr;
 
 const CAP_NET_ADMIN: u32 = 12;
@@ -94,13 +94,8 @@ impl Kernel {
     }
 
     async fn instances(&mut self, address: IpAddr) -> Result<Vec<AddressMessage>, String> {
-        let found = self
-            .handle()?
-            .address()
-            .get()
-            .set_address_filter(address)
-            .execute();
-        found
+        let all = self.handle()?.address().dump().execute();
+        all.try_filter(|it| std::future::ready(has_address(it, address)))
             .try_collect()
             .await
             .map_err(|error| self.failed("list the addresses", &error))
@@ -121,18 +116,15 @@ impl Kernel {
     /// Adds an address, or restarts its lifetime. It is deprecated from the start, so that it is never chosen as a source address.
     pub(crate) async fn renew(&mut self, address: IpAddr, interface: &Interface) -> Result<(), String> {
         let prefix_length = IpNet::from(address).prefix_len();
-        let mut request = self
-            .handle()?
-            .address()
-            .add(interface.index(), address, prefix_length)
-            .replace();
-        let mut lifetime = CacheInfo::default();
-        lifetime.ifa_valid = LIFETIME_S;
-        let message = request.message_mut();
-        message.attributes.push(AddressAttribute::CacheInfo(lifetime));
+        let mut message = AddressMessageBuilder::<IpAddr>::new()
+            .ifindex(interface.index())
+            .address(address, prefix_length)
+            .lifetimes(0, LIFETIME_S)
+            .build();
         if address.is_ipv6() {
-            message.header.flags |= AddressHeaderFlags::Nodad;
+            message.header.flags |= AddressHeaderFlags::NoDad;
         }
+        let request = self.handle()?.address().replace(message);
         request
             .execute()
             .await
@@ -148,6 +140,11 @@ impl Kernel {
         }
         Ok(())
     }
+}
+
+fn has_address(message: &AddressMessage, address: IpAddr) -> bool {
+    let is_it = |attribute: &_| matches!(attribute, AddressAttribute::Address(it) | AddressAttribute::Local(it) if *it == address);
+    message.attributes.iter().any(is_it)
 }
 
 fn is_permanent(address: &AddressMessage) -> bool {

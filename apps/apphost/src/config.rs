@@ -434,7 +434,7 @@ impl Config {
         let set = self.ingress.ports.as_deref();
         Permitted {
             address: self.ingress.listen.ip(),
-            ports: set.map_or(vec![1024..=u16::MAX], |text| {
+            ports: set.map_or(Vec::from_iter(std::iter::once(1024..=u16::MAX)), |text| {
                 port_ranges(text).unwrap_or_default()
             }),
         }

@@ -67,7 +67,7 @@ impl Ingress {
         listener: Listener<TcpListener>,
         certificates: Arc<dyn Certificates>,
     ) -> Result<(), rustls::Error> {
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ServerConfig::builder_with_provider(onward_formats::tls::provider())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
             .with_cert_resolver(Arc::new(ResolvesServerCertUsingSni::new()));

@@ -48,8 +48,8 @@ impl Ingress {
         let client_upgrade = headers::wants_upgrade(&request).then(|| hyper::upgrade::on(&mut request));
         let asks_first = request.headers().contains_key(header::EXPECT);
         // Many proxies take a hint for the answer.
-        let hints = Some(&client.hints)
-            .filter(|_| request.version() == Version::HTTP_11 && !headers::is_forwarded(request.headers()));
+        let hints = (request.version() == Version::HTTP_11 && !headers::is_forwarded(request.headers()))
+            .then_some(&client.hints);
         // An upload reads its body to the end, whether an instance or the ingress answers.
         let mut request = request.map(|body| Upload::new(body, asks_first));
         // Room for the headers about the client, so that the map grows once.

@@ -421,7 +421,7 @@ mod tests {
         let declared = [(Name("alice".to_owned()), alice), (Name("bob".to_owned()), bob)].into();
         let permitted = Permitted {
             address: address.parse().unwrap(),
-            ports: vec![PORT..=PORT],
+            ports: Vec::from_iter(std::iter::once(PORT..=PORT)),
         };
         let mut wanted = published(&declared, &permitted, &mut BTreeMap::new());
         add_private(

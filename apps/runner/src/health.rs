@@ -265,7 +265,7 @@ mod tests {
         let listener = TcpListener::bind((address, 0)).await.unwrap();
         let port = listener.local_addr().unwrap().port();
         tokio::spawn(async move {
-            for count in 0.. {
+            for count in 0..usize::MAX {
                 let (mut stream, _) = listener.accept().await.unwrap();
                 let mut head = [0; 1024];
                 let length = stream.read(&mut head).await.unwrap();

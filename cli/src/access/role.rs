@@ -65,7 +65,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     session.output.show(&roles, |roles| {
         let mut table = Table::new(&["NAME", "ALLOWS"], &["MODIFIED"]);
         for role in &roles.items {
-            let modified = Some(role.modified).filter(|_| !role.built_in);
+            let modified = (!role.built_in).then_some(role.modified);
             table.push(vec![
                 Cell::from(&role.name),
                 Cell::from(role.rules.join("; ")),

@@ -8,12 +8,12 @@ use super::faults::{Counts, Faults};
 use super::names::{Ino, Slot};
 use super::store::Store;
 use fuser::{
-    Errno, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData, ReplyDirectory,
-    ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow, WriteFlags,
+    Errno, FallocateFlags, FileAttr, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo,
+    InitFlags, KernelConfig, LockOwner, Mode, OpenFlags, Owner, RenameFlags, ReplyAttr, ReplyCreate,
+    ReplyData, ReplyDirectory, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request,
+    SecurityContext, SetAttr, TimeOrNow, WriteFlags,
 };
 use nix::fcntl::OFlag;
-use nix::sys::stat::SFlag;
 use std::ffi::OsStr;
 use std::fs::{self, File, FileTimes};
 use std::io;
@@ -262,27 +262,18 @@ impl Filesystem for Disk {
         &self,
         _: &Request,
         ino: INodeNo,
-        mode: Option<u32>,
-        uid: Option<u32>,
-        gid: Option<u32>,
-        size: Option<u64>,
-        accessed: Option<TimeOrNow>,
-        modified: Option<TimeOrNow>,
-        _: Option<SystemTime>,
+        changes: SetAttr,
         _: Option<FileHandle>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<SystemTime>,
-        _: Option<fuser::BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let set = SetAttributes {
-            size,
-            mode,
-            uid,
-            gid,
-            accessed,
-            modified,
+            size: changes.size,
+            mode: changes.mode.map(|mode| mode.bits().into()),
+            uid: changes.uid,
+            gid: changes.gid,
+            accessed: changes.atime,
+            modified: changes.mtime,
         };
         let done = self.set_attributes(Ino(ino.0), &set);
         match done.and_then(|()| attributes(&self.lock().store, Ino(ino.0))) {
@@ -298,8 +289,18 @@ impl Filesystem for Disk {
         }
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, umask: u32, reply: ReplyEntry) {
-        let mode = mode & !umask & 0o7777;
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: Mode,
+        umask: Mode,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
+        let mode = (mode - umask).bits().into();
         let made = self.act(|store| {
             let ino = store.make_dir(slot(parent, name), mode);
             made(store, ino)
@@ -313,16 +314,19 @@ impl Filesystem for Disk {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
+        kind: FileType,
+        mode: Mode,
+        umask: Mode,
         _: u32,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyEntry,
     ) {
-        if SFlag::from_bits_truncate(mode) & SFlag::S_IFMT != SFlag::S_IFSOCK {
+        if kind != FileType::Socket {
             return reply.error(Errno::EPERM);
         }
         let made = self.act(|store| {
-            let ino = store.make_socket(slot(parent, name), mode & !umask & 0o7777);
+            let ino = store.make_socket(slot(parent, name), (mode - umask).bits().into());
             made(store, ino)
         });
         reply_entry(reply, made);
@@ -336,7 +340,16 @@ impl Filesystem for Disk {
         reply_empty(reply, self.act(|store| store.remove_dir(slot(parent, name))));
     }
 
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        _: Owner,
+        _: &[SecurityContext<'_>],
+        reply: ReplyEntry,
+    ) {
         let made = self.act(|store| {
             let ino = store.make_symlink(slot(parent, name), target);
             made(store, ino)
@@ -352,6 +365,7 @@ impl Filesystem for Disk {
         new_parent: INodeNo,
         new_name: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         if !(flags - RenameFlags::RENAME_NOREPLACE).is_empty() {
@@ -370,7 +384,7 @@ impl Filesystem for Disk {
         reply_entry(reply, made);
     }
 
-    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, _: &Request, ino: INodeNo, _: OpenFlags, _: bool, reply: ReplyOpen) {
         match self.act(|store| store.open_file(Ino(ino.0))) {
             Ok(handle) => reply.opened(FileHandle(handle), FopenFlags::FOPEN_DIRECT_IO),
             Err(errno) => reply.error(errno),
@@ -382,12 +396,15 @@ impl Filesystem for Disk {
         _: &Request,
         parent: INodeNo,
         name: &OsStr,
-        mode: u32,
-        umask: u32,
-        _: i32,
+        mode: Mode,
+        umask: Mode,
+        _: OpenFlags,
+        _: bool,
+        _: Owner,
+        _: &[SecurityContext<'_>],
         reply: ReplyCreate,
     ) {
-        let mode = mode & !umask & 0o7777;
+        let mode = (mode - umask).bits().into();
         let made = self.act(|store| {
             let ino = store.create(slot(parent, name), mode)?;
             Ok((attributes(store, ino)?, store.open_file(ino)?))
@@ -519,12 +536,12 @@ impl Filesystem for Disk {
         handle: FileHandle,
         offset: u64,
         bytes: u64,
-        mode: i32,
+        mode: FallocateFlags,
         reply: ReplyEmpty,
     ) {
         reply_empty(
             reply,
-            self.act(|store| store.allocate(handle.0, offset, bytes, mode)),
+            self.act(|store| store.allocate(handle.0, offset, bytes, mode.bits())),
         );
     }
 }

@@ -11,7 +11,7 @@ import psycopg2
 
 def connect():
     if url := os.environ.get("DATABASE_URL"):
-        return psycopg2.connect(url, connect_timeout=os.environ.get("PGCONNECT_TIMEOUT", 2))
+        return psycopg2.connect(url, connect_timeout=os.environ.get("PGCONNECT_TIMEOUT", "2"))
     return sqlite3.connect(Path(os.environ["DATA_DIR"], "records.db"))
 
 

@@ -32,5 +32,5 @@ for line in sys.stdin:
                 records.add(int(line))
                 response = ""
         print("ok", response, flush=True)
-    except Exception as error:
+    except Exception as error:  # noqa: BLE001 - the test judges every failure
         print("failed", repr(error), flush=True)

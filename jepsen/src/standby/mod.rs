@@ -108,7 +108,7 @@ impl Scenario {
         for node in self.cluster.nodes().iter().cloned() {
             let (http, acknowledged) = (self.http.clone(), Arc::clone(&self.acknowledged));
             writers.spawn(async move {
-                for number in 0_u64.. {
+                for number in 0..u64::MAX {
                     let key = format!("standby/{}/{number}", node.id);
                     let put = http.put(format!("{}/v1/kv/{key}", node.http));
                     let done =

@@ -2,7 +2,6 @@
 //! indented. Errors name other content by its kind, and never print it.
 
 use encoding_rs::UTF_8;
-use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -84,7 +83,9 @@ fn is_der(file: &[u8]) -> bool {
 /// The private key in a DER file, if it is one. PKCS #12 files start like a key.
 fn key_in_der(file: &[u8]) -> Option<PrivateKeyDer<'static>> {
     let key = PrivateKeyDer::try_from(file).ok()?.clone_key();
-    let loaded = default_provider().key_provider.load_private_key(key.clone_key());
+    let loaded = crate::tls::provider()
+        .key_provider
+        .load_private_key(key.clone_key());
     loaded.is_ok().then_some(key)
 }
 

@@ -9,7 +9,7 @@ macro_rules! verifies_signatures {
         $crate::verifies_signatures!(verify_tls13_signature);
 
         fn supported_verify_schemes(&self) -> Vec<rustls::SignatureScheme> {
-            let provider = rustls::crypto::ring::default_provider();
+            let provider = $crate::tls::provider();
             provider
                 .signature_verification_algorithms
                 .supported_schemes()
@@ -22,7 +22,7 @@ macro_rules! verifies_signatures {
             certificate: &rustls::pki_types::CertificateDer<'_>,
             signature: &rustls::DigitallySignedStruct,
         ) -> Result<rustls::client::danger::HandshakeSignatureValid, rustls::Error> {
-            let algorithms = rustls::crypto::ring::default_provider().signature_verification_algorithms;
+            let algorithms = $crate::tls::provider().signature_verification_algorithms;
             rustls::crypto::$verify(message, certificate, signature, &algorithms)
         }
     };

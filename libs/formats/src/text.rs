@@ -100,7 +100,7 @@ pub fn decode(bytes: &[u8], encoding: Option<&'static Encoding>) -> Result<Strin
 
 /// UTF-16 where every other byte of the beginning is zero, as it is for the letters that names and titles begin with.
 fn unmarked(bytes: &[u8]) -> &'static Encoding {
-    let pairs = bytes[..bytes.len().min(SAMPLE_BYTES)].chunks_exact(2);
+    let (pairs, _) = bytes[..bytes.len().min(SAMPLE_BYTES)].as_chunks::<2>();
     let (mut high, mut low, count) = (0, 0, pairs.len());
     for pair in pairs {
         high += usize::from(pair[0] == 0);

@@ -14,15 +14,10 @@ use std::time::Duration;
 
 const CONNECT_TIMEOUT_MAX: Duration = Duration::from_secs(15);
 
-fn use_ring() {
-    // This fails if it is installed already.
-    let _ = rustls::crypto::ring::default_provider().install_default();
-}
-
 /// For a caller that gives up after `timeout`, which it must enforce itself. The addresses of a host share a shorter connect
 /// timeout, so that an unresponsive one leaves time for the others.
 pub fn builder(timeout: Duration) -> ClientBuilder {
-    use_ring();
+    onward_formats::tls::install_provider();
     Client::builder()
         .connect_timeout(CONNECT_TIMEOUT_MAX.min(timeout * 4 / 5))
         .redirect(redirect::Policy::none())

@@ -40,16 +40,16 @@ fn certificates(what: &str, pem: &str) -> Result<Vec<CertificateDer<'static>>, S
 /// `identity` is a client certificate with its private key. Both arguments are in PEM format. Without `ca`, the system's
 /// CAs apply.
 pub fn config(ca: Option<&str>, identity: Option<&str>) -> Result<ClientConfig, String> {
-    crate::use_ring();
     let trusted = match ca {
         Some(ca) => certificates("CA", ca)?,
         None => rustls_native_certs::load_native_certs().certs,
     };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(trusted.iter().cloned());
-    let webpki = WebPkiServerVerifier::builder(Arc::new(roots)).build();
+    let webpki =
+        WebPkiServerVerifier::builder_with_provider(Arc::new(roots), onward_formats::tls::provider()).build();
     let webpki = webpki.map_err(|_| "no valid CA certificate was found")?;
-    let builder = ClientConfig::builder()
+    let builder = onward_formats::tls::client()
         .dangerous()
         .with_custom_certificate_verifier(Arc::new(Verifier { trusted, webpki }));
     let Some(identity) = identity else {

@@ -143,7 +143,7 @@ async fn download(
     target: &mut (impl AsyncWrite + Unpin),
     bytes_max: u64,
 ) -> Result<u64, AnyError> {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    onward_formats::tls::install_provider();
     let client = reqwest::Client::builder()
         .connect_timeout(IDLE_TIMEOUT)
         .read_timeout(IDLE_TIMEOUT);

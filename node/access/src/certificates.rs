@@ -2,13 +2,13 @@
 
 use crate::leaf::Leaf;
 use crate::trust::Trust;
+pub(crate) use onward_formats::tls::provider;
 use onward_node::Live;
 use rcgen::{
     BasicConstraints, Certificate, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose,
     IsCa, Issuer, KeyPair, KeyUsagePurpose, PKCS_ECDSA_P256_SHA256, date_time_ymd,
 };
 use rustls::client::ResolvesClientCert;
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
@@ -253,10 +253,6 @@ pub(crate) fn client_verifier(
     WebPkiClientVerifier::builder_with_provider(roots, provider())
         .build()
         .map_err(|error| rustls::Error::General(error.to_string()))
-}
-
-pub(crate) fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 pub(crate) fn hex(bytes: &[u8]) -> String {

@@ -85,6 +85,5 @@ impl Required {
 /// Installs ring as the TLS crypto provider of this process. Call it before making the first HTTP client; repeating it
 /// is harmless.
 pub fn use_ring() {
-    // It fails where the process has a provider already, which then is this one.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    onward_formats::tls::install_provider();
 }

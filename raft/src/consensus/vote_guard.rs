@@ -42,12 +42,12 @@ mod tests {
     use crate::peer::Peers;
     use crate::peer::channel::CallError;
     use crate::peer::frame::Lane;
+    use crate::peer::wire::Candidacy;
     use crate::peer::wire::kind;
     use crate::platform::net;
     use crate::platform::runtime::Tasks;
-    use crate::types::{LeaderId, LogId, PeerNode, TypeConfig, Vote};
+    use crate::types::{LeaderId, LogId, PeerNode, Vote};
     use onward_statemachine::{NodeId, codec};
-    use openraft::raft::VoteRequest;
     use std::net::TcpListener;
     use std::path::Path;
     use std::sync::Arc;
@@ -62,7 +62,7 @@ mod tests {
     }
 
     /// Asks the node to vote for a candidate whose log is ahead of all others; returns the answer.
-    async fn ask_for_a_vote(node: &Node, from: NodeId, leadership_transfer: bool) -> Result<(), CallError> {
+    async fn ask_for_a_vote(node: &Node, from: NodeId, is_transfer: bool) -> Result<(), CallError> {
         let to = node.cluster().status().node.0;
         let (token, tasks) = (CancellationToken::new(), Tasks::default());
         let who = (from.0, node.cluster_id());
@@ -85,9 +85,10 @@ mod tests {
             },
             1 << 30,
         );
-        let request = VoteRequest::<TypeConfig> {
-            leadership_transfer,
-            ..VoteRequest::new(Vote::new(99, from.0), Some(last))
+        let request = Candidacy {
+            vote: Vote::new(99, from.0),
+            last_log_id: Some(last),
+            is_transfer,
         };
         let channel = peers.channel(to, &address, Lane::Control);
         let request = codec::encode(&request);

@@ -41,7 +41,7 @@ impl Roles {
             .map(|switch| (numbers(&switch.from), numbers(&switch.to)));
         Roles {
             observers: membership
-                .learner_ids()
+                .non_write_voter_ids()
                 .filter(|id| standby.includes(NodeId(*id)))
                 .collect(),
             switch: switch.filter(|(from, to)| to.is_subset(&voters) && !from.is_disjoint(&voters)),

@@ -211,12 +211,12 @@ pub(crate) fn raft_config(config: &Config) -> Result<Arc<openraft::Config>, open
         // The log store limits a message by bytes.
         max_payload_entries: 4096,
         max_append_entries: Some(4096),
-        api_batch_capacity: 4096,
+        api_batch_capacity: Some(4096),
         // A restarted node may have applied less than it acknowledged, so it must be elected again before it leads.
         enable_leader_restore: Some(false),
         removed_leader_step_down: StepDownPolicy::After(heartbeat_ms),
         allow_log_reversion: Some(false),
-        backoff: "50ms 100ms ...500ms".to_owned(),
+        backoff: Some("50ms 100ms ...500ms".to_owned()),
         ..openraft::Config::default()
     };
     raft.validate().map(Arc::new)

@@ -273,7 +273,7 @@ fn under_way(core: &NodeCore, metrics: &RaftMetrics<TypeConfig>, roles: &Roles) 
         });
     }
     let id = membership
-        .learner_ids()
+        .non_write_voter_ids()
         .filter(|id| !roles.observers.contains(id))
         .min()?;
     let awaited = membership.get_node(&id).is_some_and(|node| node.http.is_empty());

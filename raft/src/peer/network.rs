@@ -5,10 +5,10 @@ use super::channel::{CallError, Channel};
 use super::frame::{FrameReader, Lane};
 use super::session::{Follower, Limits, LogConnection, Session};
 use super::transfer::{self, Pace};
-use super::wire::{self, kind};
+use super::wire::{self, Appended, Candidacy, kind};
 use crate::log::catch_up::{self, CatchingUp};
 use crate::state::snapshot::SnapshotHandle;
-use crate::types::{LeaderId, LogId, PeerNode, TypeConfig, Vote};
+use crate::types::{LeaderId, Membership, PeerNode, TypeConfig, Vote};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream, StreamExt};
@@ -18,8 +18,8 @@ use openraft::base::BoxFuture;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult, TransferLeaderRequest,
-    TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use std::future::Future;
 use std::io;
@@ -33,7 +33,7 @@ use tokio::time::Instant;
 const REDIAL_PAUSE: std::time::Duration = std::time::Duration::from_millis(100);
 
 pub(super) type Rpc = RPCError<TypeConfig>;
-type Snapshot = openraft::storage::Snapshot<LeaderId, u64, PeerNode, SnapshotHandle>;
+type Snapshot = openraft::storage::Snapshot<LeaderId, Membership, SnapshotHandle>;
 
 /// Makes the clients for openraft.
 #[derive(Clone)]
@@ -119,21 +119,23 @@ impl RaftNetworkV2<TypeConfig> for Network {
         &mut self,
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, Rpc> {
+    ) -> Result<AppendResult<TypeConfig>, Rpc> {
         let until = Instant::now() + option.soft_ttl();
         let body = self
             .control
             .call_with(until, |id| wire::encode_append(id, &rpc))
             .await
             .map_err(|error| rpc_error(&error))?;
-        decode(&body)
+        decode::<Appended>(&body)?
+            .result(&rpc)
+            .map_err(|error| network_error(&error))
     }
 
     fn stream_append<'s, S>(
         &'s mut self,
         input: S,
         _option: RPCOption,
-    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, Rpc>>, Rpc>>
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<TypeConfig>, Rpc>>, Rpc>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + OptionalSend + Unpin + 'static,
     {
@@ -176,7 +178,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
         self.peers.counters.stand(rpc.vote.leader_id.term);
-        self.control(kind::VOTE, &rpc, &option).await
+        self.control(kind::VOTE, &Candidacy::from(rpc), &option).await
     }
 
     async fn pre_vote(
@@ -184,7 +186,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: VoteRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, Rpc> {
-        self.control(kind::PRE_VOTE, &rpc, &option).await
+        self.control(kind::PRE_VOTE, &Candidacy::from(rpc), &option).await
     }
 
     async fn full_snapshot(
@@ -243,6 +245,6 @@ impl RaftNetworkV2<TypeConfig> for Network {
 }
 
 /// The answer of a follower to one pipelined append.
-pub(super) fn encode_append_result(result: &StreamAppendResult<TypeConfig>) -> Vec<u8> {
-    codec::encode::<Result<Option<LogId>, openraft::raft::StreamAppendError<TypeConfig>>>(result)
+pub(super) fn encode_append_result(result: &AppendResult<TypeConfig>) -> Vec<u8> {
+    codec::encode::<wire::Streamed>(&result.as_ref().copied().map_err(Into::into))
 }

@@ -356,7 +356,7 @@ async fn control(core: Arc<NodeCore>, frame: Frame, from: u64) -> Result<Vec<u8>
             let request = wire::decode_append(frame.body).map_err(text)?;
             core.hear(from, &request);
             let response = raft.append_entries(request).await.map_err(text)?;
-            Ok(codec::encode(&response))
+            Ok(codec::encode(&wire::Appended::of(&response)))
         }
         kind::REPORT => {
             let report = wire::decode(&frame.body).map_err(text)?;
@@ -400,18 +400,19 @@ async fn control(core: Arc<NodeCore>, frame: Frame, from: u64) -> Result<Vec<u8>
 
 /// Decodes a request for a vote, unless this node may not vote now.
 async fn votable(core: &NodeCore, frame: &Frame) -> Result<VoteRequest<TypeConfig>, String> {
-    let request: VoteRequest<TypeConfig> = wire::decode(&frame.body).map_err(|error| error.to_string())?;
+    let request: wire::Candidacy = wire::decode(&frame.body).map_err(|error| error.to_string())?;
     if !core.is_directory_checked() {
         return Err(NOT_SURE.to_owned());
     }
     // The leader itself asks for a vote during a transfer, so its lease does not forbid that.
-    if !request.leadership_transfer && core.vote_guard.holds(Instant::now()) {
+    if !request.is_transfer && core.vote_guard.holds(Instant::now()) {
         return Err(PROMISED.to_owned());
     }
     let applied = core.state().applied();
     if core.log_loss.may_vote(applied) {
         core.initialize_before_voting().await;
-        return Ok(request);
+        let own = core.raft().with_raft_state(|state| *state.vote_ref()).await;
+        return Ok(request.request(own.map_err(|error| error.to_string())?));
     }
     let note = core.log_loss.note().display().to_string();
     tracing::warn!(

@@ -11,7 +11,7 @@ use crate::platform::runtime::within;
 use crate::types::{LogId, TypeConfig};
 use futures::{Stream, StreamExt};
 use openraft::OptionalSend;
-use openraft::raft::{AppendEntriesRequest, StreamAppendResult};
+use openraft::raft::{AppendEntriesRequest, AppendResult};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -196,7 +196,7 @@ impl<'s> Session<'s> {
     }
 
     /// The next result; `None` once all requests are answered and no more will come.
-    pub(super) async fn next(&mut self) -> Option<Result<StreamAppendResult<TypeConfig>, Rpc>> {
+    pub(super) async fn next(&mut self) -> Option<Result<AppendResult<TypeConfig>, Rpc>> {
         loop {
             if self.written.is_none() && self.in_flight.lock().is_empty() {
                 // All requests are answered: the connection can serve the next session.
@@ -216,7 +216,7 @@ impl<'s> Session<'s> {
                 biased;
                 read = tokio::time::timeout(self.limits.deadline, reader.next()) => match read {
                     Ok(Ok(Some(frame))) => {
-                        let answer = decode::<StreamAppendResult<TypeConfig>>(&frame.body);
+                        let answer = decode::<super::wire::Streamed>(&frame.body).map(|it| it.map_err(Into::into));
                         let matching = answer.as_ref().ok().and_then(|result| result.as_ref().ok());
                         if !self.in_flight.answer(matching.copied(), self.limits.answer_age_max, &self.follower) {
                             return Some(answer);

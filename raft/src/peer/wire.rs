@@ -10,7 +10,7 @@ use onward_node::membership::Activation;
 use onward_node::membership::ChangeRefusal;
 use onward_statemachine::codec::{self, DecodeError};
 use onward_statemachine::{NodeId, Outcome, Revision};
-use openraft::raft::AppendEntriesRequest;
+use openraft::raft::{AppendEntriesRequest, AppendError, AppendResult, VoteRequest};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::collections::BTreeSet;
@@ -232,6 +232,102 @@ pub(crate) enum BootstrapAnswer {
 pub(crate) struct SnapshotBegin {
     pub(crate) vote: Vote,
     pub(crate) manifest: Manifest,
+}
+
+// openraft's own types for the next three messages have changed since servers of earlier releases were built.
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Candidacy {
+    pub(crate) vote: Vote,
+    pub(crate) last_log_id: Option<LogId>,
+    /// Whether the leader has asked the candidate to take over.
+    pub(crate) is_transfer: bool,
+}
+
+impl From<VoteRequest<TypeConfig>> for Candidacy {
+    fn from(request: VoteRequest<TypeConfig>) -> Self {
+        Candidacy {
+            vote: request.vote,
+            last_log_id: request.last_log_id,
+            is_transfer: request.leadership_transfer_from.is_some(),
+        }
+    }
+}
+
+impl Candidacy {
+    /// The message does not name the leader of a transfer, so that is taken to be the one with the receiver's vote `own`.
+    pub(crate) fn request(self, own: Vote) -> VoteRequest<TypeConfig> {
+        VoteRequest {
+            vote: self.vote,
+            last_log_id: self.last_log_id,
+            leadership_transfer_from: self.is_transfer.then_some(own),
+        }
+    }
+}
+
+/// The answer to an append request on the control lane.
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Appended {
+    All,
+    Through(Option<LogId>),
+    Conflict,
+    HigherVote(Vote),
+}
+
+impl Appended {
+    pub(crate) fn of(result: &AppendResult<TypeConfig>) -> Self {
+        match *result {
+            Ok(_) => Appended::All,
+            Err(AppendError::Conflict { .. }) => Appended::Conflict,
+            Err(AppendError::HigherVote(vote)) => Appended::HigherVote(vote),
+        }
+    }
+
+    pub(crate) fn result(
+        self,
+        request: &AppendEntriesRequest<TypeConfig>,
+    ) -> io::Result<AppendResult<TypeConfig>> {
+        let rejection = match (self, request.prev_log_id) {
+            (Appended::All, _) => return Ok(Ok(request.last_log_id())),
+            (Appended::Through(last), _) => return Ok(Ok(last)),
+            (Appended::HigherVote(vote), _) => Rejection::HigherVote(vote),
+            (Appended::Conflict, Some(previous)) => Rejection::Conflict(previous),
+            (Appended::Conflict, None) => {
+                return Err(io::Error::new(
+                    io::ErrorKind::InvalidData,
+                    "a conflict before the first entry",
+                ));
+            }
+        };
+        Ok(Err(rejection.into()))
+    }
+}
+
+/// The answer to an append request on the log lane.
+pub(crate) type Streamed = Result<Option<LogId>, Rejection>;
+
+#[derive(Serialize, Deserialize)]
+pub(crate) enum Rejection {
+    Conflict(LogId),
+    HigherVote(Vote),
+}
+
+impl From<&AppendError<TypeConfig>> for Rejection {
+    fn from(error: &AppendError<TypeConfig>) -> Self {
+        match *error {
+            AppendError::Conflict { log_id, .. } => Rejection::Conflict(log_id),
+            AppendError::HigherVote(vote) => Rejection::HigherVote(vote),
+        }
+    }
+}
+
+impl From<Rejection> for AppendError<TypeConfig> {
+    fn from(rejection: Rejection) -> Self {
+        match rejection {
+            Rejection::Conflict(log_id) => AppendError::Conflict { log_id, hint: None },
+            Rejection::HigherVote(vote) => AppendError::HigherVote(vote),
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]

@@ -65,8 +65,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use stores::Stores;
 use tokio::time::Instant;
 
-type Snapshot =
-    openraft::storage::Snapshot<crate::types::LeaderId, u64, crate::types::PeerNode, SnapshotHandle>;
+type Snapshot = openraft::storage::Snapshot<crate::types::LeaderId, crate::types::Membership, SnapshotHandle>;
 
 /// The state of this node, shared by openraft and all readers.
 pub(crate) struct State {

@@ -68,7 +68,7 @@ impl Limits {
                 (u64::from(second) << 32) | 1
             })
         };
-        let before = slot.fetch_update(Relaxed, Relaxed, update).unwrap_or_default();
+        let before = slot.try_update(Relaxed, Relaxed, update).unwrap_or_default();
         let count = if before >> 32 == u64::from(second) {
             before & 0xffff_ffff
         } else {

@@ -1,10 +1,10 @@
 //! TLS as ZEO's clients have it: it begins with the first byte, and a client may have to show a certificate.
 
-use onward_access::{CertificateFiles, FilesError, certificates_in, use_ring};
+use onward_access::{CertificateFiles, FilesError, certificates_in};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
-use rustls::{CertificateError, DistinguishedName, Error, RootCertStore, ServerConfig};
+use rustls::{CertificateError, DistinguishedName, Error, RootCertStore};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -30,9 +30,8 @@ pub struct Tls {
 
 /// TLS with this certificate and key, for clients that `clients` knows; without it, for any.
 pub fn server(certificate: &Path, key: &Path, clients: Option<&Path>) -> Result<Tls, TlsError> {
-    use_ring();
     let files = CertificateFiles::open(certificate.to_owned(), key.to_owned())?;
-    let builder = ServerConfig::builder();
+    let builder = onward_formats::tls::server();
     let builder = match clients {
         Some(clients) => {
             builder.with_client_cert_verifier(Arc::new(ClientVerifier::new(certificates(clients)?)))
@@ -86,7 +85,12 @@ impl ClientVerifier {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(certificates.iter().cloned());
         ClientVerifier {
-            issued: WebPkiClientVerifier::builder(roots.into()).build().ok(),
+            issued: WebPkiClientVerifier::builder_with_provider(
+                roots.into(),
+                onward_formats::tls::provider(),
+            )
+            .build()
+            .ok(),
             certificates,
         }
     }

@@ -9,9 +9,9 @@ use onward_access::{KeyRing, Keys, Required};
 use onward_api::{Hosts, Peer};
 use onward_node::Listener;
 use onward_node::Tasks;
+use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -154,7 +154,7 @@ async fn who_asks_for_nothing_is_not_waited_for() {
     roots
         .add(authority.expect("a certificate"))
         .expect("is one of an authority");
-    let client = ClientConfig::builder()
+    let client = onward_formats::tls::client()
         .with_root_certificates(roots)
         .with_no_client_auth();
     let connector = TlsConnector::from(Arc::new(client));

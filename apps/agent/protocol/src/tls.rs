@@ -5,10 +5,10 @@
 //! CA of the members, which signs nothing that an agent ever receives.
 
 use onward_access::MEMBER;
+use onward_formats::tls::provider;
 use onward_node::Stream;
 use rustls::client::danger::{ServerCertVerified, ServerCertVerifier};
 use rustls::client::{ResolvesClientCert, Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::server::{NoServerSessionStorage, ResolvesServerCert};
@@ -72,10 +72,6 @@ impl Identity {
         verifier.verify_server_cert(&self.0[0], &self.0[1..], &server_name(), &[], UnixTime::now())?;
         Ok(())
     }
-}
-
-fn provider() -> Arc<CryptoProvider> {
-    Arc::new(ring::default_provider())
 }
 
 fn server_name() -> ServerName<'static> {

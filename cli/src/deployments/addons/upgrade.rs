@@ -67,12 +67,11 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             &format!("permanently delete the kept data of version {version} of {target}{place}"),
             yes,
         )?;
-        match kept {
-            Some(kept) => drop(data::delete_copy(session, &service, &kept.copy, kept.node).await?),
+        if let Some(kept) = kept {
+            data::delete_copy(session, &service, &kept.copy, kept.node).await?;
+        } else {
             // Onward 0.3.0 has kept it inside the current directory.
-            None => {
-                drop(replica::run(session, &service, &["./hook", "delete-old-data", &version], None).await?)
-            }
+            replica::run(session, &service, &["./hook", "delete-old-data", &version], None).await?;
         }
         return session.output.done(&json!({"deleted": version}), |_| {
             format!("{target}: deleted the data of version {version}{place}")

@@ -2,7 +2,7 @@
 //! and its rows.
 
 /// Column separators: standard CSV, locales with a decimal comma, Excel's "Unicode text", and databases.
-const SEPARATORS: [u8; 4] = [b',', b';', b'\t', b'|'];
+const SEPARATORS: [u8; 4] = *b",;\t|";
 /// The column titles are among this many first lines; a heading may stand above them.
 const LINES_ABOVE_MAX: usize = 100;
 /// A sentinel after the last row; an unclosed quotation mark swallows it.

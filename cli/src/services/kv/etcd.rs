@@ -13,7 +13,6 @@ use onward_servers_etcd_protocol::{Code, Message};
 use rustls::{ClientConfig, RootCertStore};
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -59,7 +58,7 @@ impl Options {
             None => rustls_native_certs::load_native_certs().certs,
         });
         let invalid = |error| Failure::usage(format!("cannot use --etcd-cert with --etcd-key: {error}"));
-        let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(onward_formats::tls::provider());
         let builder = builder
             .with_safe_default_protocol_versions()
             .map_err(invalid)?

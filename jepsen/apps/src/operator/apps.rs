@@ -137,7 +137,7 @@ pub async fn delete_last_copy(call: &Call) -> Done {
     call.api
         .delete(&format!("apps/{}?last_copy=true", call.workload()?.app()))
         .await?;
-    let id = Some(workloads::database()).filter(|_| call.workload() == Some(Workload::Shop))?;
+    let id = (call.workload() == Some(Workload::Shop)).then(workloads::database)?;
     call.api
         .propose(Command::Addons(addons::Command::Remove { id, abandon: false }))
         .await

@@ -63,8 +63,8 @@ impl<'a> Graph<'a> {
     /// Adds the edges that follow from the order of a list and from how much of it each transaction read.
     fn versions(&mut self, key: &'a str, list: &List<'_>) {
         let writer = |place: usize| list.writers[&list.order[place]].txn;
-        for next in 1..list.order.len() {
-            let item = Some((key, list.order[next]));
+        for (next, &value) in list.order.iter().enumerate().skip(1) {
+            let item = Some((key, value));
             self.add(writer(next - 1), writer(next), Reason::WriteWrite, item);
         }
         for &(reader, seen) in &list.reads {

@@ -9,7 +9,7 @@ use base64::engine::general_purpose::STANDARD;
 use reqwest::Url;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme};
 use sha2::{Digest, Sha256};
@@ -29,7 +29,7 @@ pub async fn authority(server: &Url, fingerprint: &str) -> Result<String, Error>
     }
     let pinned = Arc::new(Pinned {
         fingerprint: parse(fingerprint)?,
-        provider: Arc::new(ring::default_provider()),
+        provider: onward_formats::tls::provider(),
         found: OnceLock::new(),
     });
     let tls = ClientConfig::builder_with_provider(Arc::clone(&pinned.provider))

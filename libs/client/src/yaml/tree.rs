@@ -202,7 +202,7 @@ impl<'a> Tree<'a> {
     fn object(&self, entries: &[usize], field: &Field, budget: &mut usize) -> Result<Value, String> {
         spend(budget, MAPPING_BYTES)?;
         let mut object = Map::new();
-        for entry in entries.chunks_exact(2) {
+        for entry in entries.as_chunks::<2>().0 {
             let Value::String(key) = self.value(entry[0], &field.key(), budget)? else {
                 return Err(field.error("mapping keys must be strings"));
             };

@@ -244,7 +244,7 @@ fn errors_name_what_was_found_and_where() {
 #[test]
 fn a_small_pickle_does_not_unfold_to_a_huge_value() {
     let levels = (0..60).flat_map(|level: u8| [b'h', level, b'h', level, opcodes::TUPLE2, b'q', level + 1]);
-    let pickle: Vec<u8> = b")q\0".iter().copied().chain(levels).chain([b'.']).collect();
+    let pickle: Vec<u8> = b")q\0".iter().copied().chain(levels).chain(*b".").collect();
     let error = loads(&pickle).expect_err("it is too large");
     assert!(
         error.to_string().contains("repeated references are expanded"),

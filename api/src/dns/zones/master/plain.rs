@@ -203,6 +203,6 @@ fn seconds(text: &str) -> Option<u32> {
     }
     match number {
         Some(rest) => all.checked_add(rest),
-        None => Some(all).filter(|_| !text.is_empty()),
+        None => (!text.is_empty()).then_some(all),
     }
 }

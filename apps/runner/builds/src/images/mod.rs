@@ -14,8 +14,8 @@ use crate::{BUILD_TIME, BuildError, NeededBuilds};
 use bollard::auth::DockerCredentials;
 use bollard::models::ImageInspect;
 use bollard::query_parameters::{
-    CreateImageOptionsBuilder, ImportImageOptionsBuilder, ListImagesOptionsBuilder, PruneBuildOptionsBuilder,
-    RemoveImageOptions, TagImageOptionsBuilder,
+    CreateImageOptionsBuilder, ExportImageOptions, ImportImageOptionsBuilder, InspectImageOptions,
+    ListImagesOptionsBuilder, PruneBuildOptionsBuilder, RemoveImageOptions, TagImageOptionsBuilder,
 };
 use bytes::Bytes;
 use futures::channel::mpsc;
@@ -128,7 +128,7 @@ impl Images {
 
     async fn inspect(&self, image: &str) -> Result<Option<ImageInspect>, EngineError> {
         let found = self.engine.ask(format!("image {image}"), async |docker| {
-            docker.inspect_image(image).await
+            docker.inspect_image(image, None::<InspectImageOptions>).await
         });
         match found.await {
             Ok(found) => Ok(Some(found)),
@@ -288,7 +288,7 @@ impl Images {
             async |docker| {
                 let (mut sends, receives) = mpsc::channel(4);
                 tokio::spawn(async move {
-                    let mut pieces = std::pin::pin!(docker.export_image(&name));
+                    let mut pieces = std::pin::pin!(docker.export_image(&name, None::<ExportImageOptions>));
                     while let Some(piece) = pieces.next().await {
                         if sends.send(piece.map_err(io::Error::other)).await.is_err() {
                             return;

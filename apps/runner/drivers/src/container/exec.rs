@@ -7,8 +7,8 @@ use bollard::container::LogOutput;
 use bollard::exec::{StartExecOptions, StartExecResults};
 use bollard::models::{ContainerCreateBody, ExecConfig};
 use bollard::query_parameters::{
-    AttachContainerOptionsBuilder, RemoveContainerOptionsBuilder, ResizeContainerTTYOptionsBuilder,
-    ResizeExecOptionsBuilder, StartContainerOptions,
+    AttachContainerOptionsBuilder, InspectImageOptions, RemoveContainerOptionsBuilder,
+    ResizeContainerTTYOptionsBuilder, ResizeExecOptionsBuilder, StartContainerOptions,
 };
 use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
@@ -62,7 +62,9 @@ impl ContainerDriver {
                     .shared
                     .engine
                     .ask("cannot inspect the image", async |docker| {
-                        docker.inspect_image(&order.image).await
+                        docker
+                            .inspect_image(&order.image, None::<InspectImageOptions>)
+                            .await
                     });
                 let config = super::options::overridden(
                     image.await?.config.unwrap_or_default(),

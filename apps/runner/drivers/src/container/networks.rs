@@ -163,7 +163,9 @@ impl ContainerDriver {
                 .flatten()
                 .filter_map(gateway)
             {
-                pools.extend(Some(subnet).filter(|_| is_ours && subnet.prefix_len() == PREFIX));
+                if is_ours && subnet.prefix_len() == PREFIX {
+                    pools.push(subnet);
+                }
                 taken.push(subnet);
             }
         }

@@ -9,7 +9,8 @@ use bollard::models::{
     MountType, RestartPolicy, RestartPolicyNameEnum,
 };
 use bollard::query_parameters::{
-    CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, StartContainerOptions,
+    CreateContainerOptionsBuilder, DownloadFromContainerOptionsBuilder, InspectImageOptions,
+    StartContainerOptions,
 };
 use futures::TryStreamExt;
 use onward_runner_host::data::Store;
@@ -122,7 +123,9 @@ impl ContainerDriver {
             return Ok(record.status(id));
         }
         let image = engine.ask("cannot inspect the image", async |docker| {
-            docker.inspect_image(&order.image).await
+            docker
+                .inspect_image(&order.image, None::<InspectImageOptions>)
+                .await
         });
         let config = options::overridden(image.await?.config.unwrap_or_default(), &order.container.options);
         let _joining = self.joining(order.owner(&id.app)).read_owned().await;

@@ -313,7 +313,7 @@ fn part(asked: &HeaderMap, tag: &str, size: u64) -> Option<Option<(u64, u64)>> {
         return None;
     }
     let range = parse_range_header(asked.get(header::RANGE)?.to_str().ok()?).ok()?;
-    if range.ranges.len() != 1 {
+    if range.len() != 1 {
         return None;
     }
     let found = range.validate(size).ok();

@@ -20,9 +20,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
 
-const CHUNK_BYTES_MIN: u32 = 64 << 10;
-const CHUNK_BYTES: u32 = 256 << 10;
-const CHUNK_BYTES_MAX: u32 = 1 << 20;
+const CHUNK_BYTES_MIN: usize = 64 << 10;
+const CHUNK_BYTES: usize = 256 << 10;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
 const PACK_BYTES: u32 = 32 << 20;
 /// Each backup leaves a pack that is not full. Beyond this number, packs under 4 MiB are merged.
 const SMALL_PACKS_MAX: usize = 16;
@@ -292,12 +292,12 @@ impl Sink for Writer<'_> {
         let mut chunks = Vec::new();
         let mut buffer = headers;
         // Renaming a large file then changes none of its content's chunks.
-        if about.len() > u64::from(CHUNK_BYTES_MIN) {
+        if about.len() > CHUNK_BYTES_MIN as u64 {
             chunks.push(self.chunk(&std::mem::take(&mut buffer))?);
         }
         loop {
             content
-                .take(u64::from(CHUNK_BYTES_MAX).saturating_sub(buffer.len() as u64))
+                .take(CHUNK_BYTES_MAX.saturating_sub(buffer.len()) as u64)
                 .read_to_end(&mut buffer)?;
             let Some(cut) = FastCDC::new(&buffer, CHUNK_BYTES_MIN, CHUNK_BYTES, CHUNK_BYTES_MAX).next()
             else {
