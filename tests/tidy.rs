@@ -127,7 +127,11 @@ fn engine_names_stay_in_raft() {
 fn the_state_machine_never_awaits_or_logs() {
     for (path, text) in sources("statemachine/src") {
         for (number, line) in text.lines().enumerate() {
-            let code = line.split("//").next().unwrap_or_default();
+            let code = line
+                .split("//")
+                .next()
+                .unwrap_or_default()
+                .replace(".awaited", "");
             for banned in [".await", "async fn", "tracing::", "println!", "f64", "f32"] {
                 let testing = path.starts_with("statemachine/src/testing");
                 assert!(

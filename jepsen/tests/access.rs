@@ -7,20 +7,14 @@ use onward_jepsen::client::{Client, Level, Target};
 use onward_jepsen::cluster::{Cluster, Fittings, Options};
 use onward_jepsen::history::Outcome;
 use onward_jepsen::net::Isolation;
+use onward_testing::onward_binary as binary;
 use reqwest::Method;
 use serde_json::json;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-
-fn binary() -> PathBuf {
-    let me = std::env::current_exe().expect("this program has a path");
-    let target = me.ancestors().nth(2).expect("target/debug/deps/...");
-    std::env::var_os("ONWARD_BINARY").map_or_else(|| target.join("onward"), PathBuf::from)
-}
 
 #[tokio::test]
 async fn clients_sign_in_and_a_wiped_node_comes_back() {

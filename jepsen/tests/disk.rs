@@ -6,9 +6,10 @@
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use onward_jepsen::disk::{self, Errors, Faults, FaultyDisk, Loss};
+use onward_testing::onward_binary as binary;
 use std::collections::BTreeSet;
 use std::net::{SocketAddr, TcpListener};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -20,20 +21,6 @@ const WRITERS: usize = 8;
 /// Bytes of a value.
 const SMALL: usize = 200;
 const LARGE: usize = 100_000;
-
-fn binary() -> PathBuf {
-    if let Some(named) = std::env::var_os("ONWARD_BINARY") {
-        return named.into();
-    }
-    let me = std::env::current_exe().expect("this program has a path");
-    let target = me.ancestors().nth(2).expect("target/debug/deps/...");
-    let built = target.join("onward");
-    assert!(
-        built.exists(),
-        "these tests run the real binary: `cargo build -p onward` first, or name one with ONWARD_BINARY"
-    );
-    built
-}
 
 /// So small that there is always one under way.
 const SNAPSHOTS: &str = "snapshot_entries = 100\nsnapshot_keep_entries = 50\n";

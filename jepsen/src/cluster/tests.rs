@@ -3,6 +3,7 @@
 //! The binary is the one beside this program, which a build of the workspace puts there, or what `ONWARD_BINARY` names.
 
 use super::*;
+use onward_testing::onward_binary as binary;
 use std::time::Instant;
 
 /// How long anything may take that has to happen. It bounds a hang and measures nothing.
@@ -14,23 +15,6 @@ pub(crate) async fn eventually(what: &str, mut holds: impl AsyncFnMut() -> bool)
         assert!(Instant::now() < deadline, "not in time: {what}");
         tokio::time::sleep(POLL).await;
     }
-}
-
-fn binary() -> PathBuf {
-    if let Some(named) = std::env::var_os("ONWARD_BINARY") {
-        return named.into();
-    }
-    let me = std::env::current_exe().expect("this program has a path");
-    let built = me
-        .ancestors()
-        .nth(2)
-        .expect("target/debug/deps/...")
-        .join("onward");
-    assert!(
-        built.exists(),
-        "these tests run the real binary: `cargo build -p onward` first, or name one with ONWARD_BINARY"
-    );
-    built
 }
 
 /// A cluster in a directory that goes away with it; `None` where the machine does not allow it, which is said.

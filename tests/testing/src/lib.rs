@@ -20,3 +20,18 @@ pub fn skip(reason: impl std::fmt::Display) {
     file.and_then(|mut file| file.write_all(line.as_bytes()))
         .expect("ONWARD_SKIPS is writable");
 }
+
+/// The `onward` that Cargo has built with this test, or the one that `ONWARD_BINARY` names.
+pub fn onward_binary() -> std::path::PathBuf {
+    if let Some(named) = std::env::var_os("ONWARD_BINARY") {
+        return named.into();
+    }
+    let test = std::env::current_exe().expect("this program has a path");
+    let built = test
+        .ancestors()
+        .map(|it| it.join("onward"))
+        .find(|it| it.is_file());
+    built.expect(
+        "these tests run the real binary: `cargo build -p onward` first, or name one with ONWARD_BINARY",
+    )
+}

@@ -3,7 +3,7 @@ use super::{Event, query};
 use crate::core::{Revision, Stop, View, check_label};
 use crate::deployments::addons::{self, Id};
 use crate::deployments::apps::{self, Name};
-use crate::deployments::data;
+use crate::deployments::{data, instances};
 use crate::log::system;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -214,14 +214,18 @@ fn write(
     if elects && group.is_unverified && group.members.iter().filter(runs).count() + 1 < group.members.len() {
         return refuse(Refusal::TooFewMembers);
     }
-    // Until the group has had a synchronous standby, the service app has committed alone.
+    // Until the group has had a synchronous standby, the service app has committed alone. Its key outlasts its process.
     if elects
         && group.is_unverified
         && !group.is_strict
-        && !runs(&group.service())
         && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
     {
-        return refuse(Refusal::TooFewMembers);
+        let service = group.service();
+        let is_elected = value.is_some_and(|it| it.meaning == Meaning::Leader(service.clone()));
+        let has_replica = instances::serving(view, service)?.is_some_and(|it| !it.active.is_empty());
+        if !runs(&service) || !(is_elected || has_replica) {
+            return refuse(Refusal::TooFewMembers);
+        }
     }
     Ok(Event::Written {
         key: key.to_owned(),
