@@ -308,7 +308,7 @@ pub(super) fn is_superseded(record: &NodeRecord, directory: &LocalDirectory) -> 
     order(record, directory).is_some() || directory.marker.is_some_and(|marker| marker.is_superseded)
 }
 
-/// Whether a directory that the state does not know was written before a team claimed the app's name, or under another claim.
+/// Whether a directory was written before a team claimed the app's name, or under a claim that the state has forgotten.
 fn is_of_earlier_owner(
     record: &NodeRecord,
     claim: Option<Revision>,
@@ -319,12 +319,12 @@ fn is_of_earlier_owner(
     let Some(marker) = directory.marker.filter(|it| it.store == store) else {
         return false;
     };
-    // A name is claimed only while no copies are recorded, so an older one got there by a report that was delayed.
-    let copies = record.copies.iter().filter(|_| marker.claim >= claim);
-    let is_recorded = copies
-        .map(|(copy, _)| copy.identity)
-        .chain(record.current)
-        .any(|it| it.id == marker.identity.id);
+    let recorded = record.copies.iter().map(|(copy, _)| copy.identity);
+    // A name is claimed only while it has no directories, so a delayed report has recorded one with an older claim.
+    let is_recorded = marker.claim > claim
+        && recorded
+            .chain(record.current)
+            .any(|it| it.id == marker.identity.id);
     let is_claimed = claim.is_some_and(|claim| claim != Revision(0));
     is_claimed && marker.claim.is_some() && marker.claim != claim && !is_recorded
 }
