@@ -100,8 +100,11 @@ impl AppData {
         let is_used = |it: &LocalDirectory| it.marker.is_some() || !it.is_empty;
         found.retain(|_, directories| directories.as_ref().is_none_or(|all| all.iter().any(is_used)));
         let assignment = self.link.assignment();
+        // Such an app stays due until it is synchronized, even if this pass fails and its directory then disappears.
+        for app in std::mem::take(&mut *self.reported()) {
+            known.entry(app).or_default();
+        }
         let mut apps = BTreeSet::from_iter(found.keys().chain(known.keys()).cloned());
-        apps.append(&mut self.reported());
         let is_here = |location: &DataLocation| matches!(location, DataLocation::Here(_));
         let own = assignment
             .own_data
