@@ -66,6 +66,13 @@ impl Operation<'_> {
                 "it requires feature level {SAFEGUARDS_FEATURE_LEVEL}; first finish the upgrade of the cluster"
             ));
         }
+        // The state machine would refuse, with the app already locked out.
+        if self.pass.read(|view| data::get(view, &service.app)).is_none() {
+            return Err(format!(
+                "its data was given up; first run `onward app restart {}`",
+                service.app
+            ));
+        }
         let (source, to) = if let Some(kept) = self.kept(&service.app, upgrade, version) {
             kept
         } else {
