@@ -2,6 +2,7 @@
 
 use super::recover::{self, Moment};
 use super::{Random, fail_over, pick, replicate};
+use crate::checks::backups;
 use crate::operator::{items, text};
 use crate::site::Site;
 use chrono::DateTime;
@@ -17,6 +18,7 @@ const BULK_LOAD: &str = "DROP TABLE IF EXISTS bulk; CREATE TABLE bulk (image byt
 
 pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let app = site.managed();
+    let before = app.required();
     if !app.is_replicated.get() {
         replicate::set(site, true).await?;
     }
@@ -43,6 +45,8 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     let periods = site
         .wait_for("the archive has passed the failover", listed)
         .await?;
+    // The failover may have started a backup, which lacks the records that the recovery will know of.
+    backups::note_new(site, app, &before).await?;
     moments.push(last);
     moments.retain(|it| {
         let covers = |period: &Value| (time(&period["from"])..=time(&period["until"])).contains(&of(it));
