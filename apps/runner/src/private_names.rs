@@ -157,9 +157,11 @@ impl PrivateNames {
         };
         let seeing = user.clone().seeing(file, HOSTS);
         let mut allowed = self.allowed.lock().await;
-        if !allowed.contains_key(user.name()) {
+        // A failure may be temporary, so it is tried again, but logged only once.
+        let known = allowed.get(user.name()).copied();
+        if known != Some(true) {
             let tried = seeing.try_out().await;
-            if let Err(why) = &tried {
+            if let (Err(why), None) = (&tried, known) {
                 tracing::info!(
                     why,
                     "apps outside containers cannot resolve NAME.internal; use the NAME_HOST environment \

@@ -178,4 +178,7 @@ fn a_restore_into_another_app_never_replaces_the_original() {
         let refusal = super::parse(&arguments, None).err().map(|it| it.to_string());
         assert!(refusal.is_some_and(|it| it.contains("cannot be used with")));
     }
+    let line = "addon restore shop postgres --to latest --into shop --yes";
+    let ran = Setting::default().run(&Vec::from_iter(line.split(' ')));
+    assert!(ran.error.contains("`--into` needs another app"), "{}", ran.error);
 }

@@ -10,7 +10,7 @@ use std::fs;
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use tokio::sync::OnceCell;
 
 /// The prefix of the names of team users. An administrator may create accounts with such names.
@@ -33,8 +33,9 @@ pub struct TeamUsers {
     /// The `apps` directory of the node.
     directory: PathBuf,
     pub cgroups: Arc<Cgroups>,
-    /// Whether the system lets team users have a mount namespace.
-    may_mount: OnceCell<bool>,
+    /// Set once a team user has got a mount namespace.
+    has_mounted: OnceCell<()>,
+    mount_warning: Once,
 }
 
 impl TeamUsers {
@@ -44,7 +45,8 @@ impl TeamUsers {
             uids,
             directory,
             cgroups: Arc::new(cgroups),
-            may_mount: OnceCell::new(),
+            has_mounted: OnceCell::new(),
+            mount_warning: Once::new(),
         }
     }
 
@@ -79,11 +81,26 @@ impl TeamUsers {
             let listed = mounts
                 .into_iter()
                 .fold(user.clone(), |user, (file, target)| user.seeing(file, target));
-            if *self.may_mount.get_or_init(|| try_mounts(&listed)).await {
+            if self.may_mount(&listed).await {
                 user = listed;
             }
         }
         Ok(user.joining(joins))
+    }
+
+    /// A failure may be temporary, so only success is remembered.
+    async fn may_mount(&self, user: &User) -> bool {
+        let tried = self.has_mounted.get_or_try_init(|| user.try_out()).await;
+        if let Err(why) = &tried {
+            self.mount_warning.call_once(|| {
+                tracing::warn!(
+                    why,
+                    "teams share /tmp, /var/tmp and /dev/shm, and their users have no entry in /etc/passwd, which programs such as \
+                     PostgreSQL require; allow user namespaces, or create an account named `onward-TEAM` for each team's user ID"
+                );
+            });
+        }
+        tried.is_ok()
     }
 
     fn uid(&self, team: &Team) -> Result<u32, UserError> {
@@ -94,18 +111,6 @@ impl TeamUsers {
                 needed: u64::from(team.number) + 1,
             })
     }
-}
-
-async fn try_mounts(user: &User) -> bool {
-    let tried = user.try_out().await;
-    if let Err(why) = &tried {
-        tracing::warn!(
-            why,
-            "teams share /tmp, /var/tmp and /dev/shm, and their users have no entry in /etc/passwd, which programs such as PostgreSQL require; \
-             allow user namespaces, or create an account named `onward-TEAM` for each team's user ID"
-        );
-    }
-    tried.is_ok()
 }
 
 /// A team's user, and the files that list it in place of the machine's.
@@ -148,4 +153,18 @@ fn create(team: &str, uid: u32, directory: &Path) -> Result<(User, Vec<Mount>), 
         }
     }
     Ok((user, files))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_failed_mount_is_tried_again() {
+        let cgroups = Cgroups::new(uuid::Uuid::nil());
+        let users = TeamUsers::new(1..=1, PathBuf::new(), PathBuf::new(), cgroups);
+        let failing = User::own().seeing("/nonexistent".into(), "/etc/passwd");
+        assert!(!users.may_mount(&failing).await);
+        assert!(users.may_mount(&User::own()).await);
+    }
 }

@@ -203,7 +203,9 @@ impl User {
             return Err("apps would lose permission to listen on ports below 1024".to_owned());
         }
         let mut command = environment::program("env");
+        // Apps do not inherit the node's variables either, and a preloaded library may fail for another user.
         command
+            .env_clear()
             .env("PATH", environment::path())
             .args(self.mount_and_switch())
             .arg("true");

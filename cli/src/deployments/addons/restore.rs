@@ -70,6 +70,11 @@ pub(super) async fn restore(
         into,
     }: Restore,
 ) -> Result {
+    if into.as_ref() == Some(&target.app) {
+        return Err(Failure::Refused(format!(
+            "`--into` needs another app; to replace the data in {target}, omit it"
+        )));
+    }
     let source = target.service_app(&session.client).await?;
     session
         .output

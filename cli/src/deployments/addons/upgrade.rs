@@ -77,9 +77,15 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
             format!("{target}: deleted the data of version {version}{place}")
         });
     }
+    if use_old_data && kept.is_some() && present == version {
+        return Err(Failure::Refused(format!(
+            "{target} already runs version {version}; to switch to the old data{place}, see `onward app data list {}`",
+            printable(&service)
+        )));
+    }
     let what = if use_old_data {
         format!(
-            "return {target} to its old data of version {version}{place}, which lacks all writes since the upgrade"
+            "return {target} to its old data of version {version}{place}, which lacks all writes since it was replaced"
         )
     } else {
         format!("upgrade {target} from version {present} to {version}; the app cannot connect meanwhile")
@@ -120,7 +126,7 @@ pub(super) async fn upgrade(session: &mut Session<'_>, arguments: Upgrade) -> Re
     }
     session.output.done(&addon, |_| {
         if present == version {
-            return format!("{target} already runs version {version}");
+            return format!("{target} already runs version {version}, and keeps its current data");
         }
         format!(
             "{target} runs version {version}\nthe data of version {present} is kept; return to it with `onward addon restore {app} \
