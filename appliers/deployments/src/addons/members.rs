@@ -220,12 +220,15 @@ impl Operation<'_> {
         };
         // Otherwise, a rollout is a restart or a rebuild, which is up to the scheduler.
         let is_requested = self.row.state == State::Creating;
-        // The primary comes last, because a standby cannot follow one that has higher limits.
-        let mut members = Vec::from_iter(&group.members[1..]);
-        members.sort_by_key(|member| group.leader() == Some(member));
-        for member in members {
+        let mut members = Vec::new();
+        for member in &group.members[1..] {
+            members.push((member, instances::serving(view, member)?.unwrap_or_default()));
+        }
+        // New members come first, because the others restart only in a complete group. The primary comes last, because a standby
+        // cannot follow one that has higher limits.
+        members.sort_by_key(|(member, serving)| (serving.release.is_some(), group.leader() == Some(member)));
+        for (member, serving) in members {
             let stored = apps::get(view, member)?;
-            let serving = instances::serving(view, member)?.unwrap_or_default();
             let has_served = serving.release.is_some();
             let mut spec = Spec {
                 backup: Backup {
