@@ -175,6 +175,11 @@ impl LogStore {
         self.shared.disk.start_of_kept(index, bytes)
     }
 
+    /// Entry 0, unless it was purged or cannot be read.
+    pub(crate) fn first_entry(&self) -> Option<Entry> {
+        self.read(0..1, usize::MAX).ok()?.pop()
+    }
+
     pub(crate) fn segment_bytes(&self) -> u64 {
         self.shared.disk.sizes().segment_bytes
     }

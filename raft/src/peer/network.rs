@@ -6,7 +6,7 @@ use super::frame::{FrameReader, Lane};
 use super::session::{Follower, Limits, LogConnection, Session};
 use super::transfer::{self, Pace};
 use super::wire::{self, Appended, Candidacy, kind};
-use crate::log::catch_up::{self, CatchingUp};
+use crate::log::{LogStore, catch_up};
 use crate::state::snapshot::SnapshotHandle;
 use crate::types::{LeaderId, Membership, PeerNode, TypeConfig, Vote};
 use bytes::Bytes;
@@ -43,7 +43,7 @@ pub(crate) struct Factory {
     pub(crate) bytes_per_second: Option<NonZeroU64>,
     /// The leader lease.
     pub(crate) lease: Duration,
-    pub(crate) catching_up: Arc<CatchingUp>,
+    pub(crate) log: LogStore,
 }
 
 impl RaftNetworkFactory<TypeConfig> for Factory {
@@ -56,7 +56,7 @@ impl RaftNetworkFactory<TypeConfig> for Factory {
             peers: self.peers.clone(),
             bytes_per_second: self.bytes_per_second,
             lease: self.lease,
-            catching_up: self.catching_up.clone(),
+            log: self.log.clone(),
             target,
             node: node.clone(),
             idle: None,
@@ -69,7 +69,7 @@ pub(crate) struct Network {
     peers: Arc<Peers>,
     bytes_per_second: Option<NonZeroU64>,
     lease: Duration,
-    catching_up: Arc<CatchingUp>,
+    log: LogStore,
     target: u64,
     node: PeerNode,
     control: Arc<Channel>,
@@ -93,6 +93,23 @@ pub(super) fn network_error(error: &io::Error) -> Rpc {
 
 pub(super) fn decode<T: serde::de::DeserializeOwned>(body: &Bytes) -> Result<T, Rpc> {
     wire::decode(body).map_err(|error| network_error(&error))
+}
+
+/// Sends entry 0 instead of only naming it as the previous entry.
+///
+/// Each initial member writes that entry under its own log ID, so a follower would delete its own and wait for the leader's. If the
+/// leader were lost meanwhile, followers with a vote and no entry could neither form the cluster again nor stand for election.
+fn with_first_entry(
+    log: &LogStore,
+    mut request: AppendEntriesRequest<TypeConfig>,
+) -> AppendEntriesRequest<TypeConfig> {
+    if let Some(previous) = request.prev_log_id.filter(|it| it.index == 0)
+        && let Some(first) = log.first_entry().filter(|it| it.log_id == previous)
+    {
+        request.prev_log_id = None;
+        request.entries.insert(0, first);
+    }
+    request
 }
 
 impl Network {
@@ -120,6 +137,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
         rpc: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
     ) -> Result<AppendResult<TypeConfig>, Rpc> {
+        let rpc = with_first_entry(&self.log, rpc);
         let until = Instant::now() + option.soft_ttl();
         let body = self
             .control
@@ -160,7 +178,9 @@ impl RaftNetworkV2<TypeConfig> for Network {
                 awaited: self.peers.awaited(self.target),
                 lazy_replication: self.peers.lazy_replication.clone(),
             };
-            let pace = catch_up::Pace::new(self.catching_up.clone(), self.target);
+            let pace = catch_up::Pace::new(self.log.catching_up(), self.target);
+            let log = self.log.clone();
+            let input = input.map(move |request| with_first_entry(&log, request));
             let session = Session::start(connection, input, limits, follower, pace, &mut self.idle);
             let results = stream::unfold(Some(session), |session| async move {
                 let mut session = session?;
@@ -222,7 +242,7 @@ impl RaftNetworkV2<TypeConfig> for Network {
             biased;
             sent = sent => {
                 if sent.is_ok() {
-                    self.catching_up.begin(self.target, Instant::now());
+                    self.log.catching_up().begin(self.target, Instant::now());
                     self.peers.counters.snapshots_sent.fetch_add(1, Relaxed);
                 }
                 sent
