@@ -83,7 +83,8 @@ fn stale_read(told: &mut ClientHistory, _: &mut [Final]) {
     told.ops[later].fate = told.ops[earlier].fate.clone();
 }
 
-/// Two reads of one key, one after the other, of which the second found something newer.
+/// Two reads of one key, between which a third found something newer than the first. Without that witness, the newer write may
+/// overlap the second read, which could then return either value.
 fn overwritten(told: &ClientHistory) -> Option<(usize, usize)> {
     let reads: Vec<(usize, &Op, &kv::Pair)> = told.ops.iter().enumerate().filter_map(single).collect();
     let of_one_key = |one: &Op, other: &Op| match (&one.asked, &other.asked) {
@@ -93,10 +94,13 @@ fn overwritten(told: &ClientHistory) -> Option<(usize, usize)> {
     let pairs = reads
         .iter()
         .flat_map(|one| reads.iter().map(move |other| (one, other)));
-    let mut pairs = pairs
-        .filter(|((_, one, _), (_, other, _))| of_one_key(one, other) && one.ended_ns < other.invoked_ns);
-    let found = pairs.find(|((_, _, found), (_, _, then))| found.modified < then.modified);
-    found.map(|(earlier, later)| (earlier.0, later.0))
+    let follows = |one: &Op, other: &Op| of_one_key(one, other) && one.ended_ns < other.invoked_ns;
+    pairs
+        .filter(|((_, one, found), (_, other, then))| follows(one, other) && found.modified < then.modified)
+        .find_map(|((earlier, ..), (_, witness, _))| {
+            let (later, ..) = reads.iter().find(|(_, op, _)| follows(witness, op))?;
+            Some((*earlier, *later))
+        })
 }
 
 fn single((place, op): (usize, &Op)) -> Option<(usize, &Op, &kv::Pair)> {
