@@ -435,3 +435,5 @@ pub const WAL_SEGMENTS: u8 = 0xd6;
 pub const WAL_FLUSHES: u8 = 0xd7;
 /// The major versions of a database's former directories and backups, by app.
 pub const DATA_VERSIONS: u8 = 0xd8;
+/// What is wrong with the server of each add-on, by (app, kind).
+pub const ADDON_OUTAGES: u8 = 0xd9;

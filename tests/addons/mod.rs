@@ -2,6 +2,7 @@
 
 mod archive;
 mod backups;
+mod health;
 pub mod hooks;
 mod options;
 pub mod postgres;

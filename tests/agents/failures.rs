@@ -114,13 +114,19 @@ fn an_outage_of_many_agents_replaces_nothing() {
     };
     let status = || String::from_utf8_lossy(&cluster.cli(&["status"]).stdout).into_owned();
 
-    let revision = applied();
     for agent in &cluster.agents[1..] {
         signal(agent.pid, SIGSTOP);
     }
     eventually("the alarm is raised", || {
         status().contains("of 4 agents became unreachable together")
     });
+    assert_eq!(json(&cluster, "alarm list")["critical"], 1);
+    for agent in &cluster.agents[1..] {
+        eventually("the agent is listed as unreachable", || {
+            state(&cluster, agent.id) == "unreachable"
+        });
+    }
+    let revision = applied();
     // Longer than the timeout: neither the outage nor the remaining agent's heartbeats may reach the log.
     std::thread::sleep(std::time::Duration::from_secs(5));
     assert_eq!((applied(), nodes_of(&cluster, "web")), (revision, before));

@@ -15,7 +15,7 @@ use onward_formats::reason::last_line;
 use onward_statemachine::deployments::addons::{self, Id, State, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, ArchiveCommand};
-use onward_statemachine::deployments::instances;
+use onward_statemachine::deployments::{agents, instances};
 use onward_statemachine::recovery;
 use onward_statemachine::{Command, Fault, View};
 
@@ -152,6 +152,9 @@ fn health(
     if service.is_external() {
         return Ok((if failure.is_some() { "degraded" } else { "unknown" }, failure));
     }
+    if let Some((health, reason)) = outage(view, id)? {
+        return Ok((health, Some(reason)));
+    }
     let start_failure = start_failure(view, name)?;
     if let Some((_, group)) = replication::working_group(view, name)? {
         return Ok(match (addon_members::trouble(&group), failure) {
@@ -182,6 +185,9 @@ fn health(
                 "is running, but has crashed repeatedly in the last minutes"
             }
             instances::Trouble::Crashing { .. } => "keeps crashing",
+            instances::Trouble::Unwell { .. } if is_up => {
+                "has hung or exceeded its memory limit in the last minutes, and was restarted"
+            }
             _ if is_up => "has a problem",
             _ => "is not running",
         };
@@ -193,6 +199,23 @@ fn health(
         None => ("healthy", None),
         reason => (if is_up { "degraded" } else { "down" }, reason),
     })
+}
+
+/// The health of a managed server that runs according to the log, if the leader has observed otherwise.
+fn outage(view: &dyn View, id: &Id) -> Result<Option<(&'static str, String)>, Fault> {
+    if let Some(server) = addons::server(view, id)?
+        && let Some(data) = data::get(view, &server)?.filter(|it| it.waiting_since.is_none())
+        && agents::get(view, data.node)?.is_some_and(|it| it.is_unreachable)
+    {
+        return Ok(Some((
+            "unknown",
+            format!("its node {} is unreachable", data.node),
+        )));
+    }
+    Ok(addons::symptom(view, id)?.map(|symptom| match symptom {
+        addons::Symptom::Unknown(_) => ("unknown", symptom.to_string()),
+        _ => ("down", symptom.to_string()),
+    }))
 }
 
 fn start_failure(view: &dyn View, app: &Name) -> Result<Option<String>, Fault> {
@@ -459,6 +482,10 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::Removed { .. } => ("removed", None),
             addons::Event::RotationRequested { .. } => ("password_rotation_requested", None),
             addons::Event::RotationRefused { .. } => ("password_rotation_refused", None),
+            addons::Event::HealthChanged { outage: None, .. } => ("healthy", None),
+            addons::Event::HealthChanged {
+                outage: Some(outage), ..
+            } => ("unhealthy", Some(outage.symptom.to_string())),
             addons::Event::Restored { .. } => ("restored", None),
         };
         Event::Addon {

@@ -81,6 +81,7 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     entry
         .alarms
         .extend(data_alarms::archive(view, app, &directories)?);
+    entry.alarms.extend(database_alarm(view, app)?);
     let backups = data::backups(view, app)?;
     if directories.archives_in_vain(&backups) {
         entry.alarms.push(AppAlarm::NotRecoverable { app: app.clone() });
@@ -129,6 +130,23 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     entry.broken_rules = broken_rules(rules, app, row)?;
     entry.shared_names = rules.shared_names(app, &row.spec)?;
     Ok(entry)
+}
+
+/// The alarm about the health checks of an add-on, if this app is its server.
+fn database_alarm(view: &dyn View, server: &Name) -> Result<Option<AppAlarm>, Fault> {
+    let Some(id) = addons::served_by(view, server)? else {
+        return Ok(None);
+    };
+    if addons::server(view, &id)?.as_ref() != Some(server) {
+        return Ok(None);
+    }
+    Ok(addons::symptom(view, &id)?.map(|symptom| {
+        let (app, addon, reason) = (id.app, id.kind, symptom.to_string());
+        match symptom {
+            addons::Symptom::Unknown(_) => AppAlarm::DatabaseUnchecked { app, addon, reason },
+            _ => AppAlarm::DatabaseDown { app, addon, reason },
+        }
+    }))
 }
 
 /// Whether a database that was replicated runs alone, because its data was replaced.

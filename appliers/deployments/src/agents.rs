@@ -6,6 +6,7 @@ use onward_node::alarms::SiteAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Agents, Freshness, Live};
 use onward_statemachine::deployments::agents::{self, Agent};
+use onward_statemachine::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
 use onward_statemachine::deployments::{self, nodes};
 use onward_statemachine::mutant::{self, Mutant};
 use onward_statemachine::{Command, Fault, NodeId, Revision, View};
@@ -95,7 +96,10 @@ struct Contact {
     node: NodeId,
     is_lost: bool,
     is_drained: bool,
+    is_unreachable: bool,
     silence: Duration,
+    /// The age of its last heartbeat. Unlike `silence`, this does not begin again with a new leader.
+    heartbeat_age: Option<Duration>,
 }
 
 /// The number of agents that have become unreachable together, and of all that were in service, if they are too many.
@@ -120,6 +124,22 @@ fn changes(contacts: &[Contact], lost_after: Duration, is_held: bool) -> Vec<age
     let command = |it: &Contact| agents::Command::SetLost {
         node: it.node,
         is_lost: !it.is_lost,
+    };
+    contacts.iter().filter(is_due).map(command).collect()
+}
+
+/// The agents that only an outage keeps from being lost are listed as unreachable, until they are heard again.
+fn reachability(contacts: &[Contact], lost_after: Duration, is_held: bool) -> Vec<agents::Command> {
+    let is_due = |it: &&Contact| {
+        if it.is_unreachable {
+            it.heartbeat_age.is_some_and(|age| age < lost_after / 3)
+        } else {
+            is_held && !it.is_lost && it.silence > lost_after
+        }
+    };
+    let command = |it: &Contact| agents::Command::SetUnreachable {
+        node: it.node,
+        is_unreachable: !it.is_unreachable,
     };
     contacts.iter().filter(is_due).map(command).collect()
 }
@@ -167,7 +187,8 @@ impl AgentLiveness {
         };
         // Taken before the poll, so that a pause of this server does not count against the agents.
         let now = Instant::now();
-        for (node, silence) in connections.poll_heartbeats().await {
+        let heartbeats = connections.poll_heartbeats().await;
+        for (&node, &silence) in &heartbeats {
             self.timers.record(node, now.checked_sub(silence).unwrap_or(now));
         }
         let attentive_for = pass.led_for.filter(|_| pass.status.healthy).unwrap_or_default();
@@ -182,7 +203,9 @@ impl AgentLiveness {
                 node,
                 is_lost,
                 is_drained: rows.drained.contains(&node),
+                is_unreachable: agent.is_unreachable,
                 silence: self.timers.silence(node, is_lost),
+                heartbeat_age: heartbeats.get(&node).copied(),
             }
         });
         contacts.collect()
@@ -233,7 +256,12 @@ impl Applier for AgentLiveness {
 
         // Agents reconnect one after another when an outage ends, so the last ones get the full timeout.
         let is_held = self.outage_at.is_some_and(|at| at.elapsed() < lost_after);
-        for batch in changes(&contacts, lost_after, is_held).chunks(BATCH_MAX) {
+        let mut commands = changes(&contacts, lost_after, is_held);
+        // A leader of an earlier release would never list such an agent as ready again.
+        if pass.status.feature_level >= SAFEGUARDS_FEATURE_LEVEL {
+            commands.extend(reachability(&contacts, lost_after, is_held));
+        }
+        for batch in commands.chunks(BATCH_MAX) {
             tracing::info!(changes = ?batch, "agents were lost or have returned");
             pass.propose(Command::Batch(
                 batch.iter().cloned().map(Command::Agents).collect(),
@@ -260,13 +288,16 @@ mod tests {
     const LOST_AFTER: Duration = Duration::from_secs(15);
 
     /// One agent for each letter: responsive, silent for 8 s, silent for 16 s, the same but drained, lost, and back after a loss.
+    /// An unreachable agent is back (`r`), or has not been heard by a new leader (`u`).
     fn contacts(letters: &str) -> Vec<Contact> {
         let contact = |(letter, id)| Contact {
             node: NodeId(id),
             is_lost: matches!(letter, 'l' | 'b'),
             is_drained: letter == 'd',
+            is_unreachable: matches!(letter, 'r' | 'u'),
+            heartbeat_age: matches!(letter, '.' | 'b' | 'r').then_some(Duration::from_secs(1)),
             silence: Duration::from_secs(match letter {
-                '.' | 'b' => 1,
+                '.' | 'b' | 'r' | 'u' => 1,
                 's' => 8,
                 _ => 16,
             }),
@@ -322,5 +353,16 @@ mod tests {
             [set(3, true), set(5, false)]
         );
         assert_eq!(changes(&contacts(".sxlb"), LOST_AFTER, true), [set(5, false)]);
+    }
+
+    #[test]
+    fn an_outage_lists_its_agents_as_unreachable_until_they_are_heard() {
+        let set = |node, is_unreachable| agents::Command::SetUnreachable {
+            node: NodeId(node),
+            is_unreachable,
+        };
+        let changed = |is_held| reachability(&contacts(".sxlru"), LOST_AFTER, is_held);
+        assert_eq!(changed(true), [set(3, true), set(5, false)]);
+        assert_eq!(changed(false), [set(5, false)]);
     }
 }

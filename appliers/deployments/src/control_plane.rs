@@ -1,6 +1,6 @@
 //! The part of a server that decides where apps and their data run. It has no I/O of its own, so the app simulator runs it too.
 
-use crate::addons::{AddonHost, Addons, Operations, store};
+use crate::addons::{AddonHost, Addons, HealthChecks, Operations, store};
 use crate::agents::AgentLiveness;
 use crate::config::Apps;
 use crate::evacuations::Evacuations;
@@ -34,6 +34,7 @@ pub struct Appliers {
     pub(crate) scheduler: Scheduler,
     pub(crate) liveness: AgentLiveness,
     addons: Addons,
+    health_checks: HealthChecks,
     trash: TrashCleanup,
     expiry: store::Expiry,
     context: NodeContext,
@@ -103,6 +104,7 @@ impl ControlPlane {
             scheduler,
             liveness,
             trash: TrashCleanup(Arc::clone(&operations)),
+            health_checks: HealthChecks::new(Arc::clone(&operations)),
             addons: Addons::new(operations, Arc::clone(reader)),
             expiry: store::Expiry::new(Arc::clone(&self.databases)),
             context: self.context.clone(),
@@ -118,6 +120,7 @@ impl Appliers {
             Box::pin(drive(self.scheduler, context.clone())),
             Box::pin(drive(self.liveness, context.clone())),
             Box::pin(drive(self.addons, context.clone())),
+            Box::pin(drive(self.health_checks, context.clone())),
             Box::pin(drive(self.expiry, context.clone())),
             Box::pin(drive(self.trash, context.clone())),
             Box::pin(drive(Evacuations, context.clone())),

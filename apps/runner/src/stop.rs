@@ -21,6 +21,9 @@ const SETTLE_MS: u64 = 1_000;
 /// How long a rollout waits for the connections of the instance that it has replaced. WebSockets stay open for longer.
 const LINGER_MS: u64 = 3_000;
 
+/// The grace period of a database that hangs. Its successor must wait for it, and loses nothing if it is killed.
+const HUNG_DATABASE_GRACE_MS: u64 = 10_000;
+
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The grace period of processes that no live instance owns.
 const STRAY_GRACE: Duration = Duration::from_secs(5);
@@ -42,11 +45,14 @@ impl Stopper {
             return Ok(());
         };
         let spec = app.release(id.release).map(|release| &release.spec);
-        let (drain_ms, grace_ms) = spec.map_or((0, apps::STOP_GRACE_MS_DEFAULT), |spec| {
+        let (drain_ms, mut grace_ms) = spec.map_or((0, apps::STOP_GRACE_MS_DEFAULT), |spec| {
             // TCP connections are long-lived, as those to databases, and the next instance waits for the end of this one.
             let lasts = spec.protocol == apps::Protocol::Tcp && spec.is_single();
             (if lasts { 0 } else { spec.drain_ms }, spec.stop_grace_ms)
         });
+        if instance.reason.is_some() && assignment.catalog.get(&id.app).is_some_and(|it| it.serves_addon) {
+            grace_ms = grace_ms.min(HUNG_DATABASE_GRACE_MS);
+        }
         let handle = instance
             .process
             .clone()

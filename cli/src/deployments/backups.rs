@@ -5,9 +5,9 @@ use super::{backup_files, operation, plan, single_file};
 use crate::shell::{Cell, Failure, Result, Session, Table, age, exact, printable, size};
 use clap::Args;
 use onward_api_client::client::{Consistency, DataRequest, Planned};
-use onward_api_client::wire::Stamped;
 use onward_api_client::wire::app_data::{self, Backups, Import, RestoreStep};
 use onward_api_client::wire::operations::Receipt;
+use onward_api_client::wire::{Stamped, Time};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -72,11 +72,6 @@ pub struct RestoreOptions {
 impl RestoreOptions {
     pub(super) async fn node(&self, session: &Session<'_>) -> Result<Option<u64>> {
         super::node::resolve_optional(session, self.node.as_deref()).await
-    }
-
-    /// Whether the server chooses what to restore.
-    pub(super) fn is_default(&self) -> bool {
-        self.backup.is_none() && !self.undo
     }
 }
 
@@ -416,6 +411,19 @@ async fn restore_other(
     arrive(session, app, &requested).await
 }
 
+/// The time to which a restore without a backup number recovers, if it does. Only a plan knows of a node that has just failed.
+async fn default_time(session: &Session<'_>, app: &str, kept: &Backups, node: Option<u64>) -> Option<Time> {
+    if kept.default_time.is_some() || kept.recoverable.is_empty() {
+        return kept.default_time;
+    }
+    let plan = session
+        .client
+        .operation_plan(app, Planned::Restore(None), node)
+        .await;
+    // The request itself reports a refusal.
+    plan.ok().filter(|it| it.value.replays_wal)?.value.as_of
+}
+
 /// Restores one of the app's own backups.
 pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options: RestoreOptions) -> Result {
     let node = options.node(session).await?;
@@ -438,7 +446,9 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
         return undo_restore(session, &app, yes).await;
     }
     let kept = session.client.app_backups(&app).await?.value;
-    if let Some(time) = kept.default_time.filter(|_| backup.is_none()) {
+    if backup.is_none()
+        && let Some(time) = default_time(session, &app, &kept, node).await
+    {
         session.output.confirm(
             &format!(
                 "recover the lost data of app {app} up to its last archived write, at {}",

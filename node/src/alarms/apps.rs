@@ -325,6 +325,20 @@ alarms! {
         .command(": if the servers have the space, run ", format!("addon set {owner} {addon} --archive-budget {}M", budget_mib * 2))
     }
 
+    /// A managed database has failed its health checks for 20 seconds.
+    DatabaseDown { app: Name, addon: String, reason: String } ("addon_health", "apps", Critical, "addons.md#health-checks") {
+        about(App, app, format!("add-on `{addon}` of app `{app}` accepts no writes: {reason}"))
+            .key(addon)
+            .command("; see ", format!("addon logs {app} {addon}"))
+    }
+
+    /// The health check of a managed database cannot run.
+    DatabaseUnchecked { app: Name, addon: String, reason: String } ("addon_health", "apps", Warning, "addons.md#health-checks") {
+        about(App, app, format!("add-on `{addon}` of app `{app}` may be down, because {reason}"))
+            .key(addon)
+            .command("; see ", format!("addon list {app}"))
+    }
+
     /// Creating, repairing or removing an add-on failed.
     AddonFailed { app: Name, addon: String, reason: String } ("addon", "apps", Warning, "addons.md") {
         about(App, app, format!("add-on `{addon}` of app `{app}` failed: {reason}"))

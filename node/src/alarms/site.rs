@@ -30,7 +30,7 @@ alarms! {
     }
 
     /// Many agents became unreachable together, so their apps are not replaced.
-    AgentOutage { silent: usize, total: usize, max_percent: u64 } ("outage", "agents", Warning, "agents.md#failures") {
+    AgentOutage { silent: usize, total: usize, max_percent: u64 } ("outage", "agents", Critical, "agents.md#failures") {
         about_site(format!(
             "{silent} of {total} agents became unreachable together, so their apps are not being replaced. Check the \
              network and the power supply"

@@ -1,6 +1,7 @@
 //! Conformance tests for the add-on hooks. They call the verbs directly, against real servers and without a cluster.
 
 mod built_in;
+mod health;
 mod mariadb;
 mod mongodb_and_redis;
 mod postgres_data;

@@ -259,8 +259,9 @@ async fn restore(
     call: Call,
     MaybeJson(Restore { backup, node }): MaybeJson<Restore>,
 ) -> Answer {
-    let node = node.map(NodeId);
-    replace(&app, call, name, BackupCommand::Restore { backup, node }).await
+    let name = Name(name);
+    let command = plan::restore(&app, &name, backup, node.map(NodeId)).await?;
+    plan::begin(&app, call, &name, command).await
 }
 
 fn no_backup(app: &Name) -> Problem {

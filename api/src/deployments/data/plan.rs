@@ -149,6 +149,7 @@ fn rehearse(
         .load()
         .map_or(restoring.and_then(|it| it.backup), data::Load::backup);
     let backup = plan.backup.and_then(|number| backups.get(number));
+    plan.replays_wal = matches!(first, Operation::Unpack { .. }) && after.replay.is_some();
     let is_usable = available_home.is_some() && before.problem().is_none();
     let mut as_of = after
         .replay
@@ -270,6 +271,36 @@ pub(crate) async fn begin(app: &App, call: Call, name: &Name, command: Command) 
     app.propose(call, command).await?.answer_receipt()
 }
 
+/// The command for a restore. By default, a database whose node has failed is recovered with its archived writes, and the state
+/// machine learns of that failure only some seconds later.
+pub(crate) async fn restore(
+    app: &App,
+    name: &Name,
+    backup: Option<u64>,
+    node: Option<NodeId>,
+) -> Result<Command, Problem> {
+    let restore = BackupCommand::Restore { backup, node }.on(name);
+    let (Some(apps), None) = (&app.dependencies.apps, backup) else {
+        return Ok(restore);
+    };
+    app.session.permit(&restore)?;
+    let home = app.read(Fresh::default(), |view| {
+        let Some(home) = data::get(view, name)?.map(|data| data.node) else {
+            return Ok(None);
+        };
+        let reports_disks = agents::get(view, home)?.is_none_or(|it| !it.is_outdated());
+        let is_archived = data::directories(view, name)?.default_time(None).is_some();
+        Ok((reports_disks && is_archived).then_some(home))
+    });
+    if let Some(home) = home.await?.value
+        && apps.disks(home).await.is_none()
+    {
+        let (source, target) = (name.clone(), None);
+        return Ok(DirectoryCommand::Recover { source, target, node }.on(name));
+    }
+    Ok(restore)
+}
+
 pub(crate) fn recovery_target(to: Option<Time>) -> Option<Millis> {
     to.map(|time| Millis(time.0.timestamp_millis().try_into().unwrap_or(0)))
 }
@@ -284,7 +315,7 @@ async fn plan(app: App, Path(name): Path<String>, Params(which): Params<WhichPla
         copy,
     } = which;
     let command = match (kind.as_deref(), node.map(NodeId), copy) {
-        (Some("restore"), node, _) => BackupCommand::Restore { backup, node }.on(&name),
+        (Some("restore"), node, _) => restore(&app, &name, backup, node).await?,
         (Some("recovery"), node, _) => {
             let (source, target) = (name.clone(), recovery_target(to));
             DirectoryCommand::Recover { source, target, node }.on(&name)

@@ -15,9 +15,10 @@ const VARIABLES_MAX: usize = 32;
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
 /// The files that the built-in hooks source. A deployed hook is one file.
-const INCLUDED: [(&str, &str); 7] = [
+const INCLUDED: [(&str, &str); 8] = [
     ("common.sh", include_str!("../../hooks/common.sh")),
     ("backups.sh", include_str!("../../hooks/backups.sh")),
+    ("health.sh", include_str!("../../hooks/health.sh")),
     (
         "postgres-collation.sh",
         include_str!("../../hooks/postgres-collation.sh"),

@@ -4,6 +4,7 @@
 //! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
 mod archive;
+mod health;
 mod hook;
 mod host;
 mod load;
@@ -20,6 +21,7 @@ mod upgrade;
 mod variables;
 mod verify;
 
+pub(crate) use health::HealthChecks;
 pub(crate) use host::LocalHost;
 pub use host::{AddonHost, HookInput};
 pub(crate) use operations::{Operations, delete_copy};

@@ -171,6 +171,9 @@ impl Step<'_, '_> {
             }
             return None;
         }
+        if self.home().is_some_and(|home| self.may_have_failed(home)) {
+            return None;
+        }
         match self.home().or_else(|| self.destination()) {
             None => fail(
                 "no node can run the app; check its node selector and resources with `onward app get`"
@@ -188,6 +191,13 @@ impl Step<'_, '_> {
                 Some(BackupCommand::Restore { backup, node }.on(self.name))
             }
         }
+    }
+
+    /// A node that has only just failed still counts as reachable. One that stops the app shows that it works. The app is not
+    /// stopped for an outdated agent, which may be unable to restore it.
+    fn may_have_failed(&self, home: NodeId) -> bool {
+        let agent = self.planner.placer.nodes.agents.get(&home);
+        self.planner.can_choose_node && !self.app.is_idle() && agent.is_none_or(|it| !it.is_outdated())
     }
 
     /// The first replica that serves or fails decides.

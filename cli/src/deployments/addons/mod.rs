@@ -312,8 +312,9 @@ pub(super) fn state(addon: &Addon) -> (&str, Tone) {
         (AddonState::Creating, false) => ("creating", Tone::Fair),
         (AddonState::Creating, true) => ("failed", Tone::Bad),
         (AddonState::Ready, false) => match addon.health.as_deref() {
-            None | Some("healthy" | "unknown") => ("ready", Tone::Good),
-            Some("down") => ("down", Tone::Bad),
+            None | Some("healthy") => ("ready", Tone::Good),
+            Some("unknown") if addon.external => ("ready", Tone::Good),
+            Some(health @ ("down" | "unknown")) => (health, Tone::Bad),
             Some(health) => (health, Tone::Fair),
         },
         (AddonState::Ready, true) if outage(addon).is_some() => ("down", Tone::Bad),

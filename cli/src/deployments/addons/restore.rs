@@ -12,7 +12,6 @@ use std::time::{Duration, Instant};
 
 /// How long the latest writes of a running database may take to reach the archive.
 const ARCHIVE_TIMEOUT: Duration = Duration::from_secs(45);
-const PROBE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Arguments of `addon restore`.
 #[derive(Debug, Args)]
@@ -92,9 +91,6 @@ pub(super) async fn restore(
     }
     let version = target.get(&session.client).await?.options.version;
     let Some(Point(to)) = to else {
-        if options.is_default() {
-            wait_until_observed(session, &target, &source).await?;
-        }
         backups::restore_own(session, source, options).await?;
         report_version(session, &target, version).await;
         return wait_for_standbys(session, &target).await;
@@ -184,40 +180,6 @@ async fn wait_for_standbys(session: &mut Session<'_>, target: &Target) -> Result
         tokio::time::sleep(POLL_INTERVAL).await;
     }
     Ok(())
-}
-
-/// Waits until the server responds or counts as failed. In between, the default would be the last backup, without the archived
-/// writes.
-async fn wait_until_observed(session: &mut Session<'_>, target: &Target, service: &str) -> Result {
-    let started = Instant::now();
-    let mut is_announced = false;
-    while started.elapsed() < START_TIMEOUT {
-        let addon = target.get(&session.client).await?;
-        let listed = session.client.app_backups(service).await?.value;
-        let is_settled = match addon.health.as_deref() {
-            Some("healthy" | "degraded" | "starting") => false,
-            // Members stop reporting before their nodes count as lost.
-            Some("down") => !super::members::is_replicated(&addon),
-            _ => true,
-        };
-        let probe = tokio::time::timeout(PROBE_TIMEOUT, replica::run(session, service, &["true"], None));
-        if listed.recoverable.is_empty()
-            || listed.default_time.is_some()
-            || is_settled
-            || matches!(probe.await, Ok(Ok(_)))
-        {
-            return Ok(());
-        }
-        if !std::mem::replace(&mut is_announced, true) {
-            session.output.message(&format!(
-                "{target} does not respond; waiting to see whether its node has failed"
-            ));
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    Err(Failure::Refused(format!(
-        "{target} does not respond, and its node does not count as lost (see `onward alarm list`); pass `--to latest` to recover all archived writes, or specify a backup number; nothing was changed"
-    )))
 }
 
 /// Has a running server archive its latest writes if the recovery needs them, and returns the recoverable periods.

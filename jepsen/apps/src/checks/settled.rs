@@ -100,8 +100,9 @@ impl State {
         let owner = |app: &Name| self.read(|view| owner_of(view, app));
         let nodes = Vec::from_iter(self.hosts.iter().filter_map(|host| host.node));
         let alarms = self.alarms().into_iter();
-        // This one ends with time alone.
-        let alarms = alarms.filter(|(_, alarm)| !matches!(alarm, AppAlarm::Crashing { .. }));
+        // These end with time alone.
+        let alarms =
+            alarms.filter(|(_, alarm)| !matches!(alarm, AppAlarm::Crashing { .. } | AppAlarm::Unwell { .. }));
         let mut all =
             Vec::from_iter(alarms.map(|(app, alarm)| (owner(&app), format!("this alarm stays: {alarm}"))));
         for app in self.read(names) {

@@ -139,6 +139,16 @@ pub async fn kill_replicas(call: &Call) -> Done {
     Some(())
 }
 
+/// The database accepts no more connections, until Onward restarts it.
+pub async fn hang_database(call: &Call) -> Done {
+    let (host, app) = (call.host()?, call.writer()?);
+    let mut state = call.site.lock();
+    let id = state.running_instances(host, &app).pop()?;
+    state.server(host, &id).filter(|it| it.is_primary())?.is_hung = true;
+    state.note(|| format!("{id} hangs"));
+    Some(())
+}
+
 pub async fn lose_directory(call: &Call) -> Done {
     let (host, app) = (call.host()?, call.writer()?);
     let mut state = call.site.lock();

@@ -149,6 +149,7 @@ actions![
     faults::crash_loop Host 2,
     faults::stop_servers Site 1,
     faults::kill_replicas App 2,
+    faults::hang_database Database 2,
     faults::lose_directory App 2,
     faults::empty_directory App 1,
     faults::lose_machine Host 2,

@@ -145,6 +145,7 @@ impl State {
         process.postgres = Some(Server {
             archives: spec.env.contains_key("ADDON_ARCHIVE") && !is_outdated,
             outgoing: None,
+            is_hung: false,
             member: settings.group.map(|formed| Member::new(formed, settings.seeds)),
         });
         if settings.group.is_some() {
@@ -155,11 +156,27 @@ impl State {
     /// The server that a hook in this replica connects to.
     fn primary_for(&mut self, host: usize, id: &InstanceId) -> Result<(usize, InstanceId), String> {
         let server = self.server(host, id).ok_or("the server is not running")?;
-        if server.is_primary() {
-            return Ok((host, id.clone()));
+        let (host, id) = if server.is_primary() {
+            (host, id.clone())
+        } else {
+            self.reachable_primary(host, id)
+                .ok_or("the database has no primary")?
+        };
+        if self.server(host, &id).is_some_and(|it| it.is_hung) {
+            return Err("the server does not respond".to_owned());
         }
-        self.reachable_primary(host, id)
-            .ok_or_else(|| "the database has no primary".to_owned())
+        Ok((host, id))
+    }
+
+    /// The exit status of `health`.
+    fn health(&mut self, host: usize, id: &InstanceId) -> i32 {
+        let is_full = self.hosts[host].has(Trouble::DiskFull);
+        match self.server(host, id) {
+            Some(server) if server.is_hung => 74,
+            Some(server) if !server.is_listening() => 75,
+            Some(server) if server.is_primary() && server.outgoing.is_none() && !is_full => 0,
+            _ => 76,
+        }
     }
 
     pub fn dump_database(&mut self, host: usize, id: &InstanceId) -> Result<(), String> {
@@ -303,7 +320,7 @@ pub fn start(daemon: Daemon, command: AppCommand) -> Result<RunningCommand, Call
             input.extend(bytes);
         }
         daemon.work(10..=500).await.ok()?;
-        let result = {
+        let (output, status) = {
             let mut state = daemon.site.lock();
             // A command ends with its client, and with the replica that it runs beside.
             if ends.events.is_closed()
@@ -313,13 +330,16 @@ pub fn start(daemon: Daemon, command: AppCommand) -> Result<RunningCommand, Call
                 return None;
             }
             let words = Vec::from_iter(command.words.iter().map(String::as_str));
-            let result = state.run_hook(daemon.host, &id, &words, &input);
-            state.note(|| format!("hook in {id}: {:.40} => {result:?}", words.join(" ")));
-            result
-        };
-        let (output, status) = match result {
-            Ok(text) => (CommandEvent::Output(text.into_bytes()), 0),
-            Err(text) => (CommandEvent::Errors(text.into_bytes()), 1),
+            if words == ["./hook", "health"] {
+                (CommandEvent::Errors(Vec::new()), state.health(daemon.host, &id))
+            } else {
+                let result = state.run_hook(daemon.host, &id, &words, &input);
+                state.note(|| format!("hook in {id}: {:.40} => {result:?}", words.join(" ")));
+                match result {
+                    Ok(text) => (CommandEvent::Output(text.into_bytes()), 0),
+                    Err(text) => (CommandEvent::Errors(text.into_bytes()), 1),
+                }
+            }
         };
         ends.events.send(output).await.ok()?;
         ends.events.send(CommandEvent::Ended(status)).await.ok()

@@ -71,6 +71,8 @@ pub struct Server {
     /// What an upgrade has saved. The app is locked out meanwhile.
     outgoing: Option<Dump>,
     pub member: Option<Member>,
+    /// It accepts no connections until it is restarted. Patroni's own connection keeps working.
+    pub is_hung: bool,
 }
 
 impl Server {
@@ -78,7 +80,7 @@ impl Server {
         self.member.as_ref().is_none_or(|it| it.role != Role::Stopped)
     }
 
-    fn is_primary(&self) -> bool {
+    pub fn is_primary(&self) -> bool {
         self.member.as_ref().is_none_or(|it| it.role == Role::Primary)
     }
 }
@@ -228,7 +230,7 @@ impl Files {
 }
 
 impl State {
-    fn server(&mut self, host: usize, id: &InstanceId) -> Option<&mut Server> {
+    pub fn server(&mut self, host: usize, id: &InstanceId) -> Option<&mut Server> {
         self.hosts[host]
             .processes
             .get_mut(id)
@@ -276,7 +278,7 @@ impl State {
 
     /// A client's transaction. It is acknowledged once the synchronous standbys have it.
     pub fn commit(&mut self, host: usize, id: &InstanceId, owner: &Name) {
-        let Some(server) = self.server(host, id).filter(|it| it.is_primary()) else {
+        let Some(server) = self.server(host, id).filter(|it| it.is_primary() && !it.is_hung) else {
             return;
         };
         let is_locked = server.outgoing.is_some();

@@ -143,6 +143,12 @@ impl State {
     }
 
     fn set_role(&mut self, host: usize, id: &InstanceId, role: Role) {
+        // Patroni kills a primary that must step down and does not stop.
+        if role != Role::Primary
+            && let Some(server) = self.server(host, id)
+        {
+            server.is_hung = false;
+        }
         if self
             .member_mut(host, id)
             .is_some_and(|member| member.role != role)
@@ -205,8 +211,14 @@ pub(super) async fn run(site: Site, host: usize, id: InstanceId) {
     }
 }
 
-/// Ends any replica in good order. A primary first sends its WAL, and gives up its key.
+/// Ends any replica in good order, unless it hangs. A primary first sends its WAL, and gives up its key.
 pub async fn shut_down(daemon: &Daemon, id: &InstanceId) {
+    {
+        let mut state = daemon.site.lock();
+        if state.server(daemon.host, id).is_some_and(|it| it.is_hung) {
+            return state.process(daemon.host, id).exit("it was killed");
+        }
+    }
     if let Some(patroni) = Patroni::of(daemon.site.clone(), daemon.host, id.clone()) {
         patroni.step_down(Role::Stopped).await;
     }
@@ -288,6 +300,9 @@ impl Patroni {
         let was_primary = self.role()? == Role::Primary;
         {
             let mut state = self.site.lock();
+            if state.server(self.host, &self.id)?.is_hung {
+                return Some(false);
+            }
             state.switch_segment(self.host, &self.id);
             state.files_of(self.host, &self.id).ok()?.archive(usize::MAX);
             state.set_role(self.host, &self.id, role);

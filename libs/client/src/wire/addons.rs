@@ -24,10 +24,10 @@ pub struct Addon {
     /// The lifecycle state.
     pub state: AddonState,
     /// The observed condition of an add-on whose state is `ready`: `healthy`, `starting`, `restoring`, `stopped`, `down`,
-    /// `degraded` (it runs, but has a problem such as a failed backup) or `unknown` (Onward does not monitor an external server).
+    /// `degraded` (it runs, but has a problem such as a failed backup) or `unknown` (the server is external, or cannot be checked).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health: Option<String>,
-    /// Why the add-on is `down` or `degraded`.
+    /// Why the add-on is `down` or `degraded`, or why the health of a managed server is `unknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub health_reason: Option<String>,
     /// Whether the add-on will not start without an operator, because it is stopped or lacks its data.

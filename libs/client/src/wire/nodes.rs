@@ -91,7 +91,7 @@ pub struct Labels {
 pub struct Agent {
     /// The name of the agent's machine, the name given in the invitation, or the host name.
     pub name: String,
-    /// `joined` (the agent has not connected yet), `ready`, `lost` or `unreachable` (a Kubernetes cluster whose API fails). Later versions may add states.
+    /// `joined` (the agent has not connected yet), `ready`, `lost` or `unreachable` (many agents have failed together, or the API of a Kubernetes cluster fails). Later versions may add states.
     pub state: String,
     /// Whether the agent serves all routes and published ports.
     pub ingress: bool,

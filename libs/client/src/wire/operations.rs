@@ -62,6 +62,9 @@ pub struct Plan {
     /// The number of the backup that it would restore.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<u64>,
+    /// Whether archived WAL would be replayed on that backup.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub replays_wal: bool,
     /// The ID of the node to which the data would go. Omitted if the scheduler has yet to choose it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,

@@ -1,9 +1,9 @@
 use super::query;
 use super::types::*;
-use crate::core::{Fault, View, Violation};
+use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeMap;
 
-/// The index of service apps matches the add-ons, and a ready add-on has a service.
+/// The index of service apps matches the add-ons, a ready add-on has a service, and an outage has an add-on.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("addons", what));
     let mut expected = BTreeMap::new();
@@ -16,6 +16,11 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
                 broken(format!("{id} is ready but has no server"));
             }
             None => {}
+        }
+    }
+    for (key, _) in super::health::OUTAGES.list(view, &Range::all(), usize::MAX)? {
+        if !ADDONS.contains(view, &key)? {
+            broken(format!("the removed add-on {key:?} has an outage"));
         }
     }
     let indexed = BTreeMap::from_iter(query::services(view)?);

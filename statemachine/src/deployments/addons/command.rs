@@ -1,7 +1,7 @@
 use super::types::*;
 use super::{
-    Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Upgrade, configuration, lacks_replicas, query,
-    replication,
+    Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Outage, Upgrade, configuration, health,
+    lacks_replicas, query, replication,
 };
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
@@ -44,6 +44,8 @@ pub enum Command {
     Replication { id: Id, command: replication::Command },
     /// Give the add-on a new password, and then roll out its app. From feature level 13 on.
     RotatePassword { id: Id },
+    /// The leader's checks have found an outage, or its end. From feature level 13 on.
+    ReportHealth { id: Id, outage: Option<Outage> },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,7 +82,9 @@ impl Properties for Command {
             | Command::Upgrade { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
             // A failover must work when the disks are nearly full.
-            Command::Replication { .. } | Command::RotatePassword { .. } => DiskEffect::Keeps,
+            Command::Replication { .. } | Command::RotatePassword { .. } | Command::ReportHealth { .. } => {
+                DiskEffect::Keeps
+            }
         }
     }
 
@@ -99,6 +103,7 @@ impl Properties for Command {
                 report: Report::RotationRefused,
                 ..
             } => crate::access::INVENTORY_FEATURE_LEVEL,
+            Command::ReportHealth { .. } => data::SAFEGUARDS_FEATURE_LEVEL,
             _ => DETECTION_FEATURE_LEVEL,
         }
     }
@@ -119,7 +124,7 @@ impl Needs for Command {
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
-            Command::Report { .. } | Command::Replication { .. } => {
+            Command::Report { .. } | Command::Replication { .. } | Command::ReportHealth { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
         }
@@ -180,6 +185,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
             event: replication::decide(view, id, command)?,
         }],
         Command::RotatePassword { id } => rotate_password(view, id)?,
+        Command::ReportHealth { id, outage } => report_health(view, id, outage.clone())?,
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
@@ -308,6 +314,18 @@ fn rotate_password(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
         is_preview: addon.is_preview,
     };
     Ok(vec![requested, Event::RotationRequested { id: id.clone() }])
+}
+
+fn report_health(view: &dyn View, id: &Id, outage: Option<Outage>) -> Result<Vec<Event>, Stop<Refusal>> {
+    if query::get(view, id)?.is_none() {
+        return refuse(Refusal::NotFound { id: id.clone() });
+    }
+    let outage = outage.map(Outage::bounded);
+    if health::outage(view, id)? == outage {
+        return Ok(Vec::new());
+    }
+    let id = id.clone();
+    Ok(vec![Event::HealthChanged { id, outage }])
 }
 
 /// Why an add-on cannot be requested now, if it cannot.

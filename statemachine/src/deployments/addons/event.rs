@@ -1,6 +1,6 @@
 use super::options::{CONFIGURATIONS, Options, configuration};
-use super::replication;
 use super::types::*;
+use super::{health, replication};
 use crate::core::{Context, Fault, Revision, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
@@ -67,6 +67,10 @@ pub enum Event {
     RotationRefused {
         id: Id,
     },
+    HealthChanged {
+        id: Id,
+        outage: Option<health::Outage>,
+    },
 }
 
 impl Event {
@@ -85,6 +89,7 @@ impl Event {
             | Event::Restored { id, .. }
             | Event::RotationRequested { id }
             | Event::RotationRefused { id }
+            | Event::HealthChanged { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -97,8 +102,10 @@ impl Event {
 
 pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<(), Fault> {
     crate::deployments::touch(txn, ctx);
-    if let Event::Replication { id, event } = event {
-        return replication::evolve(txn, ctx, id, event);
+    match event {
+        Event::Replication { id, event } => return replication::evolve(txn, ctx, id, event),
+        Event::HealthChanged { id, outage } => return health::record(txn, id, outage.as_ref()),
+        _ => {}
     }
     let key = event.id().key();
     let mut row = ADDONS.get(txn, &key)?.unwrap_or(Addon {
@@ -134,7 +141,8 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         Event::OptionsRequested { .. }
         | Event::OptionsRefused { .. }
         | Event::UpgradeRequested { .. }
-        | Event::Replication { .. } => {}
+        | Event::Replication { .. }
+        | Event::HealthChanged { .. } => {}
         Event::Restored {
             id,
             row: former,
@@ -174,7 +182,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 SERVICES.delete(txn, &service.app);
             }
             ADDONS.delete(txn, &key);
-            return Ok(());
+            return health::record(txn, id, None);
         }
     }
     ADDONS.put(txn, &key, &row);

@@ -9,12 +9,13 @@
 //! Rows outlive their app, unless it is a preview. Only [`Command::Remove`] deletes data, which
 //! stays in the [trash](super::trash) for a period.
 //!
-//! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon passwords`, `addon replication` and
-//! `restored addons` tables. Limit: [`ADDONS_MAX`].
+//! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon outages`, `addon passwords`,
+//! `addon replication` and `restored addons` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
 mod event;
+mod health;
 mod options;
 mod password;
 mod query;
@@ -25,6 +26,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, Report, check_add, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
+pub use health::{Outage, Symptom, outage, server, symptom};
 pub(crate) use options::adopt_version;
 pub use options::{
     Configuration, OPTIONS_FEATURE_LEVEL, OptionError, Options, RECOVERY_DAYS, Upgrade, configuration,

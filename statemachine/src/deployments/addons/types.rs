@@ -107,4 +107,5 @@ pub(crate) const TABLES: Tables = &[
     &DEPLOYS,
     &super::options::CONFIGURATIONS,
     &super::replication::REPLICATION,
+    &super::health::OUTAGES,
 ];

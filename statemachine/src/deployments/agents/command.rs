@@ -54,7 +54,7 @@ pub enum Command {
     Revoke {
         token: Hash,
     },
-    /// The leader cannot use the API of a Kubernetes cluster, or can again.
+    /// The leader cannot reach a node whose replicas it does not replace, or can again.
     SetUnreachable {
         node: NodeId,
         is_unreachable: bool,

@@ -38,7 +38,8 @@ pub struct Agent {
     /// `None` until it has connected for the first time.
     pub registration: Option<Registration>,
     pub lost_since: Option<Millis>,
-    /// Whether the leader cannot use the API of a Kubernetes cluster. Unlike a lost node's replicas, its pods are not replaced.
+    /// Whether it has failed together with many others, or the leader cannot use the API of a Kubernetes cluster. Unlike a lost
+    /// node's replicas, its own are not replaced.
     pub is_unreachable: bool,
     /// When this key replaced one whose holder was not yet lost, and so may still have run single-instance apps.
     pub replaced_at: Option<Millis>,
