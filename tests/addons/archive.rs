@@ -2,7 +2,7 @@
 
 use super::postgres::{service_app, sql};
 use super::recovery::{create_shop, now, orders, period};
-use crate::running::{alarms, json, told};
+use crate::running::{alarms, home, json, told};
 use crate::support::command::{run, said};
 use crate::support::moto::Moto;
 use crate::support::{Cluster, ONWARD, eventually, eventually_within};
@@ -38,6 +38,28 @@ fn archive(cluster: &Cluster) -> String {
         period(cluster)["until"].as_str() > Some(&time)
     });
     time
+}
+
+#[test]
+fn a_cluster_backup_has_the_latest_writes_of_a_database_on_a_follower() {
+    let cluster = Cluster::start_with_keys(2);
+    create_shop(&cluster);
+    let node = home(&cluster, &service_app(&cluster, "shop"));
+    if cluster.leader() == node {
+        told(
+            &cluster,
+            &format!("cluster transfer --to {}", cluster.others(node)[0].id),
+        );
+    }
+    sql(&cluster, "shop", "INSERT INTO orders VALUES (2)");
+    let written = now(&cluster);
+    let file = cluster.dir.path().join("site.backup");
+    // On a busy machine, the WAL may arrive after a backup has stopped waiting for it.
+    eventually_within(PATIENCE, "a backup has all writes", || {
+        let _ = fs::remove_file(&file);
+        json(&cluster, &format!("cluster backup {}", file.display()))["apps_with_unarchived_writes"].is_null()
+    });
+    assert!(period(&cluster)["until"].as_str() > Some(&written));
 }
 
 #[test]

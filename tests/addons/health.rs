@@ -2,7 +2,7 @@
 
 use super::postgres::{service_app, sql};
 use super::replicas::{self, PATIENCE, Writer, whole};
-use crate::running::{json, told};
+use crate::running::{home, json, told};
 use crate::support::{Cluster, eventually_within, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
@@ -20,10 +20,18 @@ fn main_process(cluster: &Cluster, app: &str) -> u32 {
 #[test]
 #[ignore = "takes minutes: make nightly"]
 fn an_error_raises_an_alarm_and_only_a_hang_restarts_the_server() {
-    let cluster = Cluster::start_with_agents(1, 1);
+    let cluster = Cluster::start_with_keys(2);
     told(&cluster, "addon add shop postgres");
     sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
     let service = service_app(&cluster, "shop");
+    // A follower checks its own databases.
+    let node = home(&cluster, &service);
+    if cluster.leader() == node {
+        told(
+            &cluster,
+            &format!("cluster transfer --to {}", cluster.others(node)[0].id),
+        );
+    }
     let first = main_process(&cluster, &service);
 
     sql(

@@ -201,7 +201,7 @@ fn health(
     })
 }
 
-/// The health of a managed server that runs according to the log, if the leader has observed otherwise.
+/// The health of a managed server that runs according to the log, if it was observed not to.
 fn outage(view: &dyn View, id: &Id) -> Result<Option<(&'static str, String)>, Fault> {
     if let Some(server) = addons::server(view, id)?
         && let Some(data) = data::get(view, &server)?.filter(|it| it.waiting_since.is_none())

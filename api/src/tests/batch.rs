@@ -150,7 +150,7 @@ const RESERVED: &[(&str, &str)] = &[
         "Addons.Replication",
         "the leader; a developer switches over on a route of its own",
     ),
-    ("Addons.ReportHealth", "the leader"),
+    ("Addons.ReportHealth", "the node that ran the hook"),
     ("Addons.Report", "the node that ran the hook"),
     ("Instances.Detect", "the node that works on the rollout"),
     ("Instances.ReportHook", "the leader, after the post-deploy hook"),

@@ -1,4 +1,4 @@
-//! The leader's work on WAL archives: budgets, expiry, flushes, and the check of batches that came without positions.
+//! The servers' work on WAL archives: budgets, expiry, flushes, and the check of batches that came without positions.
 
 use super::operations::{Operations, propose};
 use crate::archives::release_backups;

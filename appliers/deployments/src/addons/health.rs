@@ -1,6 +1,7 @@
 //! Checks each managed server as its app sees it, and replaces one that hangs.
 //!
-//! The hook's `health` connects and reports what it has found. Only a symptom that lasts, and its end, go into the log.
+//! The hook's `health` connects and reports what it has found. Only a symptom that lasts, and its end, go into the log. A server
+//! checks its own add-ons, and the leader those on agents.
 
 use super::hook::AddonHook;
 use super::operations::{HookExit, Operations, propose};
@@ -10,11 +11,12 @@ use onward_node::CallError;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_runner::InFlight;
 use onward_statemachine::deployments::addons::{self, Id, Outage, Service, State, Symptom, replication};
+use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::changes::PerApp;
 use onward_statemachine::deployments::data::{self, Activity, SAFEGUARDS_FEATURE_LEVEL};
 use onward_statemachine::deployments::instances::{self, Ordinal};
-use onward_statemachine::{Command, Fault, View};
+use onward_statemachine::{Command, Fault, NodeId, View};
 use std::mem::discriminant;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,6 +44,8 @@ struct Server {
     service_app: Name,
     app: Name,
     ordinal: Ordinal,
+    node: NodeId,
+    is_on_agent: bool,
 }
 
 pub(crate) struct HealthChecks {
@@ -64,7 +68,7 @@ impl HealthChecks {
 impl Applier for HealthChecks {
     const NAME: &'static str = "database health";
     const ACTOR: &'static str = "applier:addons@{node}";
-    const SCOPE: Scope = Scope::Leader;
+    const SCOPE: Scope = Scope::ActiveSite;
     const REACH: Reach = Reach::Cluster;
     const INTERVAL: Duration = Duration::from_secs(2);
 
@@ -77,21 +81,20 @@ impl Applier for HealthChecks {
         }
         pass.read(|view| self.servers.refresh(view, |app, _| Server::of(view, app)));
         let servers = self.servers.values();
+        let is_own =
+            |server: &Server| server.node == pass.status.node || (server.is_on_agent && pass.leads());
         self.checks
-            .retain(|server| servers.get(&server.service_app) == Some(server));
-        for server in servers.values() {
+            .retain(|server| is_own(server) && servers.get(&server.service_app) == Some(server));
+        let own = Vec::from_iter(servers.values().filter(|it| is_own(it)));
+        for &server in &own {
             let work = Arc::clone(&self.operations).monitor(pass.clone(), server.clone());
             let description = format_args!("checking {}", server.id);
             self.checks.start(server.clone(), description, work);
         }
-        Ok(Next::new(match servers.len() {
+        Ok(Next::new(match own.len() {
             0 => "no managed add-ons".to_owned(),
             count => format!("monitoring {count} managed add-ons"),
         }))
-    }
-
-    fn step_down(&mut self) {
-        self.checks = InFlight::default();
     }
 
     async fn woken(&mut self) {
@@ -122,11 +125,16 @@ impl Server {
         if serving.rollout.is_some() || activity == Activity::Replacement || is_loading || is_lost {
             return Ok(None);
         }
-        Ok(serving.active.last().map(|active| Server {
+        let Some(active) = serving.active.last() else {
+            return Ok(None);
+        };
+        Ok(Some(Server {
             id,
             service_app: service_app.clone(),
             app,
             ordinal: active.ordinal,
+            node: active.node,
+            is_on_agent: agents::get(view, active.node)?.is_some(),
         }))
     }
 }
@@ -153,7 +161,7 @@ fn is_alike(one: &Symptom, other: &Symptom) -> bool {
 impl Operations {
     /// Checks a replica for as long as it is the add-on's server.
     async fn monitor(self: Arc<Self>, pass: Pass, server: Server) -> Result<(), CallError> {
-        // A new leader must not check all servers at the same moment.
+        // The checks of many add-ons must not coincide.
         let offset = crc32fast::hash(server.app.0.as_bytes()) % CHECK_INTERVAL.as_millis() as u32;
         sleep(Duration::from_millis(offset.into())).await;
         let hook = AddonHook::find(&self.config.get(), &server.id.kind);

@@ -164,7 +164,7 @@ impl Operations {
         self.agents.as_deref().filter(|_| node != pass.status.node)
     }
 
-    /// Runs the hook in the replica of a service app.
+    /// Runs the hook in the replica of a service app, which must be on this server or on an agent.
     pub(super) async fn run_hook(
         &self,
         pass: &Pass,

@@ -359,7 +359,7 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
         for action in of_leader
             .into_iter()
             .chain(retirements)
-            .chain(archive_actions(entry, now).filter(|_| leads))
+            .chain(archive_actions(entry, now, leads, acts_for))
             .chain(local_action(entry, acts_for))
         {
             tasks.push(Task {
@@ -386,10 +386,22 @@ fn retirement(entry: &Entry, member: &RetiredMember) -> Option<Action> {
     }
 }
 
-fn archive_actions(entry: &Entry, now: Millis) -> impl Iterator<Item = Action> {
-    let runs = entry.service_app.as_ref().is_some_and(|it| it.active.is_some());
+/// A flush runs the hook, so it is up to the server that acts for the database's node.
+fn archive_actions(
+    entry: &Entry,
+    now: Millis,
+    leads: bool,
+    acts_for: impl Fn(NodeId) -> bool,
+) -> impl Iterator<Item = Action> {
+    let active = entry.service_app.as_ref().and_then(|it| it.active.as_ref());
+    let flushes = active.is_some_and(|it| acts_for(it.node));
     let is_due = move |(at, task): &&(Millis, ArchiveTask)| {
-        *at <= now && !entry.row.is_removing() && (runs || !matches!(task, ArchiveTask::Flush(_)))
+        let is_own = if matches!(task, ArchiveTask::Flush(_)) {
+            flushes
+        } else {
+            leads
+        };
+        is_own && *at <= now && !entry.row.is_removing()
     };
     entry
         .archive_tasks

@@ -58,6 +58,10 @@ fn work_in_progress(view: &dyn View, app: &Name, nodes: &[NodeId]) -> Result<Opt
         ),
         (row.verifying.is_some(), "has a verification in progress"),
         (
+            declared.is_some() && data::pending_flush(view, app)?.is_some(),
+            "has not archived its latest writes",
+        ),
+        (
             declared.is_some() && row.copies.iter().any(is_ordered),
             "has a directory that is being deleted",
         ),

@@ -46,6 +46,15 @@ impl Server {
         Ok(Daemon::running_on(&self.site, &state, host))
     }
 
+    /// Servers do not accept the calls that are meant for agents.
+    async fn reach_agent(&self, node: NodeId) -> Result<Daemon, CallError> {
+        let daemon = self.reach(node).await?;
+        if !self.site.lock().hosts[daemon.host].is_agent {
+            return Err(CallError::Transient(format!("node {node} is not an agent")));
+        }
+        Ok(daemon)
+    }
+
     fn own_daemon(&self) -> &Daemon {
         self.daemon.as_ref().expect("appliers run on a host")
     }
@@ -187,12 +196,12 @@ impl AddonHost for Server {
 
 impl Agents for Server {
     fn exec(&self, node: NodeId, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
-        Box::pin(async move { hook::start(self.reach(node).await?, command) })
+        Box::pin(async move { hook::start(self.reach_agent(node).await?, command) })
     }
 
     fn delete_data(&self, node: NodeId, app: Name) -> BoxFuture<'_, Result<(), CallError>> {
         Box::pin(async move {
-            self.reach(node)
+            self.reach_agent(node)
                 .await?
                 .remove_directories(&app)
                 .map_err(CallError::transient)

@@ -44,7 +44,7 @@ pub enum Command {
     Replication { id: Id, command: replication::Command },
     /// Give the add-on a new password, and then roll out its app. From feature level 13 on.
     RotatePassword { id: Id },
-    /// The leader's checks have found an outage, or its end. From feature level 13 on.
+    /// The health checks have found an outage, or its end. From feature level 13 on.
     ReportHealth { id: Id, outage: Option<Outage> },
 }
 

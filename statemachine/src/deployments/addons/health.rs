@@ -1,4 +1,4 @@
-//! What the leader's health checks have found wrong with a managed server. A server that works has no row.
+//! What the health checks have found wrong with a managed server. A server that works has no row.
 
 use super::types::Id;
 use super::{query, replication};
