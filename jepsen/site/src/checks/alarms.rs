@@ -15,7 +15,11 @@ const SILENCE_MAX: Duration = Duration::from_secs(60);
 const REACTION: Duration = Duration::from_secs(3);
 const RETRY: Duration = Duration::from_secs(20);
 /// Alarms about past events, which the manual says stay for a while after the repair.
-const LINGERING: [&str; 2] = ["is serving again after", "the cluster time is ahead"];
+const LINGERING: [&str; 3] = [
+    "is serving again after",
+    "is unresponsive: the server",
+    "the cluster time is ahead",
+];
 
 pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
     let started = Instant::now();

@@ -37,6 +37,7 @@ mod end_drill;
 mod fail_over;
 mod failed_restore;
 mod force_switch;
+mod hang_database;
 mod import;
 mod lose_node;
 mod move_data;
@@ -70,6 +71,7 @@ operations![
     fail_over,
     failed_restore,
     force_switch,
+    hang_database,
     import,
     lose_node,
     move_data,
