@@ -51,6 +51,8 @@ fn a_database_on_an_agent_is_recovered_to_a_time() {
     assert!(refusal.contains("specify a time from"), "{refusal}");
     cluster.ok(&["addon", "restore", "shop", "postgres", "--to", &first, "--yes"]);
     assert_eq!(orders(&cluster, "shop"), "{1}");
+    let history = json(&cluster, "why app/shop").to_string();
+    assert!(history.contains(r#""kind":"recovery""#), "{history}");
     // What a recovery has left out can still be recovered.
     told(
         &cluster,

@@ -21,7 +21,11 @@ use crate::services::kv::history::drop_short;
 use crate::subjects::{Subject, may_read, subject};
 use crate::wire;
 use crate::wire::history::{Became, Change, Diff, Why};
+use onward_access::AuthorizedView;
+use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::{addons, data};
 use onward_statemachine::journal::{self, Record};
+use onward_statemachine::operations::{self, Kind};
 use onward_statemachine::{Event, Fault, Revision, View, system};
 use std::collections::BTreeSet;
 
@@ -259,13 +263,44 @@ fn change(subject: &Subject, then: &dyn View, now: &dyn View) -> Result<Option<C
 }
 
 /// A filter for the events of one object.
-struct Story(Subject);
+struct Story {
+    subject: Subject,
+    /// For an app, those of its add-ons.
+    service_apps: Vec<Name>,
+}
 
 impl Story {
+    fn includes(&self, event: &Event) -> bool {
+        self.subject.is_affected_by(event)
+            || changed_data(event).is_some_and(|app| self.service_apps.contains(app))
+    }
+
     fn entry(&self, revision: Revision, mut record: Record) -> wire::Entry {
-        record.events.retain(|event: &Event| self.0.is_affected_by(event));
+        record.events.retain(|event| self.includes(event));
         (revision, record).convert()
     }
+}
+
+/// The app on which an event begins or ends an operation. Daily backups and verifications would crowd out the rest.
+fn changed_data(event: &Event) -> Option<&Name> {
+    let Event::AppData(data::Event::Operation { app, event }) = event else {
+        return None;
+    };
+    let (operations::Event::Began { kind, .. } | operations::Event::Ended { kind, .. }) = event;
+    (!matches!(kind, Kind::Backup | Kind::Verification)).then_some(app)
+}
+
+fn service_apps(view: &AuthorizedView<'_>, subject: &Subject) -> Result<Vec<Name>, Fault> {
+    let Subject::App(app) = subject else {
+        return Ok(Vec::new());
+    };
+    let services = addons::of_app(view, app)?
+        .into_iter()
+        .filter_map(|(_, row)| row.service);
+    let names = services.map(|service| service.app);
+    Ok(names
+        .filter(|name| may_read(view, &Subject::App(name.clone())))
+        .collect())
 }
 
 async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
@@ -278,16 +313,20 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
     }
     let (limit, all) = (query.page.limit, query.all.unwrap_or(false));
     let seen = app.read(query.fresh.0, |view| {
-        let mut story = Story(subject.clone().stored(view)?);
-        if let Subject::Machine(word) = &mut story.0
+        let stored = subject.clone().stored(view)?;
+        let mut story = Story {
+            service_apps: service_apps(view, &stored)?,
+            subject: stored,
+        };
+        if let Subject::Machine(word) = &mut story.subject
             && let Some(serial) = names::former_owner(view, word, WHY_SCAN_MAX)?
         {
             *word = serial;
         }
-        if !may_read(view, &story.0) {
+        if !may_read(view, &story.subject) {
             return Ok(Err(forbidden(&app.session, subject.access_key())));
         }
-        let subject = &story.0;
+        let subject = &story.subject;
         let life = subject.lifetime(view)?;
         let floor = system::gate(view)?.journal_floor;
         let head = system::clock(view)?.revision;
@@ -301,7 +340,7 @@ async fn why(app: App, Params(query): Params<BuildId>) -> Answer {
             .unwrap_or(Revision(u64::MAX))
             .min(Revision(last.0 + 1));
         let page = journal::read_back(view, before, first, limit, WHY_SCAN_MAX, |record| {
-            record.events.iter().any(|event| subject.is_affected_by(event))
+            record.events.iter().any(|event| story.includes(event))
         })?;
         let items = page.records.into_iter().rev();
         let items = items.filter(|(revision, _)| view.as_of(*revision, |view| may_read(view, subject)));
