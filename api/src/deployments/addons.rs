@@ -160,6 +160,10 @@ fn health(
         return Ok(match (addon_members::trouble(&group), failure) {
             _ if group.is_orphaned() => ("down", start_failure),
             (Some((health, reason)), _) => (health, Some(reason)),
+            // Its leader key outlasts its process.
+            (None, _) if !is_primary_running(view, &group)? => {
+                ("down", Some("its primary is not running".to_owned()))
+            }
             (None, None) => ("healthy", None),
             (None, failure) => ("degraded", failure),
         });
@@ -216,6 +220,13 @@ fn outage(view: &dyn View, id: &Id) -> Result<Option<(&'static str, String)>, Fa
         addons::Symptom::Unknown(_) => ("unknown", symptom.to_string()),
         _ => ("down", symptom.to_string()),
     }))
+}
+
+fn is_primary_running(view: &dyn View, group: &replication::Group) -> Result<bool, Fault> {
+    let Some(primary) = group.leader() else {
+        return Ok(false);
+    };
+    Ok(instances::serving(view, primary)?.is_some_and(|it| !it.active.is_empty()))
 }
 
 fn start_failure(view: &dyn View, app: &Name) -> Result<Option<String>, Fault> {

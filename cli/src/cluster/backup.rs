@@ -167,7 +167,7 @@ async fn warn_of_app_data(session: &mut Session<'_>, apps: &[String]) {
     dated.retain(|app| app.data.is_some() && !apps.contains(&app.name));
     if !dated.is_empty() {
         let mut note = "note: this backup has the data of apps and add-ons only as of their own last backups; to include \
-                        newer data, run `onward app backup APP` first"
+                        newer data, run `onward app backup APP` or `onward addon backup APP TYPE` first"
             .to_owned();
         for App { name, .. } in dated.iter().take(APPS_NAMED_MAX) {
             let Ok(found) = backup_files::find(session, name, None).await else {

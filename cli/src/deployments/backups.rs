@@ -456,6 +456,9 @@ pub(super) async fn restore_own(session: &mut Session<'_>, app: String, options:
             ),
             yes,
         )?;
+        session.output.message(&format!(
+            "{app}: later writes were not archived; if a failed node returns, its copy in `onward app data list {app}` may have them"
+        ));
         let mut latest = app_data::Recover::default();
         (latest.to, latest.node) = (None, node);
         let requested = session

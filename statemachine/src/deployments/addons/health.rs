@@ -22,7 +22,7 @@ pub enum Symptom {
     Unknown(String),
 }
 
-/// A symptom of one replica. It says nothing about that replica's successor.
+/// A symptom of one replica. It ends once a successor serves.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outage {
     pub server: Name,
@@ -63,9 +63,10 @@ pub fn symptom(view: &dyn View, id: &Id) -> Result<Option<Symptom>, Fault> {
     let Some(outage) = outage(view, id)? else {
         return Ok(None);
     };
-    let live = instances::serving(view, &outage.server)?.unwrap_or_default().live;
-    let is_present = server(view, id)?.as_ref() == Some(&outage.server)
-        && live.iter().any(|(_, ordinal)| *ordinal == outage.ordinal);
+    let serving = instances::serving(view, &outage.server)?.unwrap_or_default();
+    let runs = serving.live.iter().any(|(_, ordinal)| *ordinal == outage.ordinal);
+    let is_restarting = serving.rollout.is_some() && serving.active.is_empty();
+    let is_present = server(view, id)?.as_ref() == Some(&outage.server) && (runs || is_restarting);
     Ok(is_present.then_some(outage.symptom))
 }
 
