@@ -83,7 +83,7 @@ fn switch_over(planner: &mut Planner<'_>, name: &Name, app: &App, member: &Membe
 fn rebuild(planner: &mut Planner<'_>, name: &Name, app: &App, member: &Membership) -> Option<Command> {
     let data = app.data.as_ref()?;
     let group = &member.group;
-    if !group.can_rebuild(name) {
+    if !group.can_rebuild(name, planner.feature_level) {
         return None;
     }
     let delay_ms = REBUILD_AFTER * planner.observed.lost_after_ms;

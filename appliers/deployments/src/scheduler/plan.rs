@@ -107,6 +107,7 @@ pub(super) struct Planner<'a> {
     /// Whether the cluster is at [`data::DIRECTORIES_FEATURE_LEVEL`].
     pub(super) can_revert: bool,
     pub(super) can_choose_node: bool,
+    pub(super) feature_level: u32,
     /// The nodes whose data is being moved or restored.
     pub(super) evacuating: BTreeSet<NodeId>,
     /// How many more replicas may be launched. Limiting the replicas that start keeps each report and each update of an agent to
@@ -381,6 +382,7 @@ pub(super) fn plan(desired: &Desired, observed: &Observed) -> Plan {
         can_batch: desired.feature_level >= SCALING_FEATURE_LEVEL,
         can_revert: desired.feature_level >= data::DIRECTORIES_FEATURE_LEVEL,
         can_choose_node: desired.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL,
+        feature_level: desired.feature_level,
         evacuating: due
             .iter()
             .map(|(_, app)| app)

@@ -6,6 +6,7 @@ use crate::core::{Fault, NodeId, View};
 use crate::deployments::addons::replication::{self, Group};
 use crate::deployments::apps::Name;
 use crate::deployments::{addons, instances};
+use crate::log::system;
 use std::collections::BTreeSet;
 
 /// The nodes that a member must avoid.
@@ -75,7 +76,10 @@ impl Draft<'_> {
     }
 
     pub(super) fn can_rebuild(&self) -> Result<bool, Fault> {
-        Ok(self.group()?.is_some_and(|group| group.can_rebuild(&self.app)))
+        let feature_level = system::gate(self.view)?.feature_level;
+        Ok(self
+            .group()?
+            .is_some_and(|group| group.can_rebuild(&self.app, feature_level)))
     }
 
     /// Without a primary, a member may have the only copy of the latest commits. An empty service app would replace the database.

@@ -1,5 +1,6 @@
 use crate::core::{Millis, Revision, Table};
 use crate::deployments::apps::Name;
+use crate::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
 use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -189,8 +190,11 @@ impl Group {
     }
 
     /// Whether a member can be cloned again without the loss of a commit.
-    pub fn can_rebuild(&self, member: &Name) -> bool {
-        self.is_strict && self.is_led() && self.leader() != Some(member) && !self.is_in_sync(member)
+    pub fn can_rebuild(&self, member: &Name, feature_level: u32) -> bool {
+        // Until the first standby works, only the service app has any commits.
+        let is_spare =
+            self.is_strict || (feature_level >= SAFEGUARDS_FEATURE_LEVEL && member != self.service());
+        is_spare && self.is_led() && self.leader() != Some(member) && !self.is_in_sync(member)
     }
 }
 
