@@ -133,8 +133,13 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
     } else if suggests("app data list") || message.contains("is waiting for node") {
         return use_latest_copy(site, &name, suggests("app data acknowledge"), waited < RETRY).await;
     } else if suggests("app move") {
-        let target = site.id_of(site.any_server()).await?;
-        site.run(&format!("app move {name} {target}")).await;
+        // A node that has another member of the same database refuses.
+        for host in site.workers() {
+            let target = site.id_of(host).await?;
+            if site.run(&format!("app move {name} {target}")).await.is_ok() {
+                break;
+            }
+        }
     } else if suggests("app backup") || suggests("app data acknowledge") {
         let verb = if suggests("app data acknowledge") {
             "data acknowledge"
