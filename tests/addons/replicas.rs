@@ -439,9 +439,12 @@ fn a_default_restore_does_not_skip_the_archive_when_most_agents_fail_together() 
     eventually_within(PATIENCE, "no member reports", || {
         with_role(&cluster, "unknown").len() == 3
     });
+    let agents_are = |state: &str| told(&cluster, "node list").matches(state).count() == 3;
+    eventually("the agents are unreachable", || agents_are("unreachable"));
     let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "--yes"]);
     assert!(refusal.contains("does not count as lost"), "{refusal}");
     told(&cluster, "settings set apps.lost_agents_max_percent=100");
+    eventually("the agents are lost", || agents_are("lost"));
     told(&cluster, "addon restore shop postgres --yes");
     eventually("the row is back", || {
         let query = [

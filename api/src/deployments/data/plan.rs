@@ -109,6 +109,20 @@ fn unsuitability(view: &dyn View, name: &Name, node: NodeId) -> Result<Option<St
     Ok(fit.err().map(|why| why.text().to_owned()))
 }
 
+/// An agent that has failed together with many others neither stops its replicas nor is given up.
+fn unstoppable(view: &dyn View, name: &Name) -> Result<Option<Problem>, Fault> {
+    for active in instances::serving(view, name)?.unwrap_or_default().active {
+        let node = active.node;
+        if agents::get(view, node)?.is_some_and(|it| it.is_unreachable && it.lost_since.is_none()) {
+            return Ok(Some(DESTINATION_UNAVAILABLE.because(format!(
+                "cannot stop app `{name}`: node {node} is unreachable, and does not count as lost; start or remove that node, or \
+                 raise `apps.lost_agents_max_percent`; nothing was changed"
+            ))));
+        }
+    }
+    Ok(None)
+}
+
 fn rehearse(
     servers: &Servers,
     view: &dyn View,
@@ -201,6 +215,8 @@ fn rehearse(
         trial.reports_disks = agents::get(view, node)?.is_none_or(|it| !it.is_outdated());
         if !servers.is_in_service(view, node)? {
             trial.obstacle = Some(unreachable(name, node.0));
+        } else if let Some(problem) = unstoppable(view, name)? {
+            trial.obstacle = Some(problem);
         } else if destination != home
             && let Some(reason) = unsuitability(view, name, node)?
         {

@@ -113,6 +113,17 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
             return Ok(site.run(&line).await.is_ok());
         }
     }
+    if let Some((_, rest)) = message.split_once("`onward app move ") {
+        let name = rest.split(' ').next().unwrap_or_default();
+        // A node that has another member of the same database refuses.
+        for host in site.workers() {
+            let target = site.id_of(host).await?;
+            if site.run(&format!("app move {name} {target}")).await.is_ok() {
+                break;
+            }
+        }
+        return Ok(true);
+    }
     let is_about = |app: &&App| message.contains(&format!("`{}`", app.holder()));
     let Some(app) = site.apps.iter().find(is_about) else {
         return Ok(false);
@@ -132,14 +143,6 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
         return Ok(false);
     } else if suggests("app data list") || message.contains("is waiting for node") {
         return use_latest_copy(site, &name, suggests("app data acknowledge"), waited < RETRY).await;
-    } else if suggests("app move") {
-        // A node that has another member of the same database refuses.
-        for host in site.workers() {
-            let target = site.id_of(host).await?;
-            if site.run(&format!("app move {name} {target}")).await.is_ok() {
-                break;
-            }
-        }
     } else if suggests("app backup") || suggests("app data acknowledge") {
         let verb = if suggests("app data acknowledge") {
             "data acknowledge"
