@@ -180,7 +180,10 @@ pub async fn upgrade_agents(call: &Call) -> Done {
 
 pub async fn back_up_cluster(call: &Call) -> Done {
     let state = call.site.lock();
-    let stable = |(app, ledger): (&_, &Ledger)| Some((Clone::clone(app), ledger.clone_if_stable()?));
+    // The operator may yet confirm the loss of what a fault has destroyed, and a restore does not take that back.
+    let present = state.in_directories();
+    let stable =
+        |(app, ledger): (&_, &Ledger)| Some((Clone::clone(app), ledger.clone_if_stable()?.among(&present)));
     let backup = ClusterBackup {
         log: state.cluster.log.clone(),
         taken_at: state.now(),
