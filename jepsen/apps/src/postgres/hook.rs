@@ -156,7 +156,14 @@ impl State {
     /// The server that a hook in this replica connects to.
     fn primary_for(&mut self, host: usize, id: &InstanceId) -> Result<(usize, InstanceId), String> {
         let server = self.server(host, id).ok_or("the server is not running")?;
-        let (host, id) = if server.is_primary() {
+        let is_primary = server.is_primary();
+        // The hook connects through the app's address, which leaves a deposed primary before that one knows of its successor.
+        let routed = self.read(|view| addons::replication::working_group(view, &id.app));
+        let is_deposed = routed
+            .and_then(|(_, group)| group.primary)
+            .is_some_and(|it| it != id.app)
+            && self.reachable_primary(host, id).is_some();
+        let (host, id) = if is_primary && !is_deposed {
             (host, id.clone())
         } else {
             self.reachable_primary(host, id)
