@@ -265,7 +265,7 @@ fn change(subject: &Subject, then: &dyn View, now: &dyn View) -> Result<Option<C
 /// A filter for the events of one object.
 struct Story {
     subject: Subject,
-    /// For an app, those of its add-ons.
+    /// If the subject is an app, the service apps of its add-ons.
     service_apps: Vec<Name>,
 }
 
