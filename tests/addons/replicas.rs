@@ -1,5 +1,7 @@
 //! Replicated PostgreSQL, with the Patroni of `scripts/install-patroni`.
 
+mod failures;
+mod older_data;
 mod writer;
 
 pub use writer::Writer;
@@ -144,6 +146,18 @@ fn count(cluster: &Cluster) -> String {
     sql(cluster, "shop", "SELECT count(*) FROM orders")
 }
 
+fn archive_latest_writes(cluster: &Cluster, primary: &Member) {
+    let flushed_at = told(cluster, &format!("exec {} -- ./hook flush", primary.name));
+    let flushed_at: i64 = flushed_at.trim().parse().expect("a time");
+    eventually("the writes are archived", || {
+        let listed = json(cluster, "addon list shop");
+        let until = listed["addons"][0]["recoverable"]["until"]
+            .as_str()
+            .unwrap_or_default();
+        chrono::DateTime::parse_from_rfc3339(until).is_ok_and(|it| it.timestamp_millis() >= flushed_at)
+    });
+}
+
 #[test]
 fn a_database_gets_replicas_and_hands_over_before_a_drain() {
     let cluster = start(1, 3, &[]);
@@ -255,213 +269,6 @@ fn replicas_are_refused_without_nodes_or_patroni() {
 
 #[test]
 #[ignore = "takes minutes: make nightly"]
-fn no_commit_is_lost_when_the_primary_or_all_servers_fail() {
-    let cluster = start(3, 4, &[]);
-    let members = create(&cluster, "");
-    let writer = Writer::start(&cluster, &members[1]);
-    told(&cluster, "addon switchover shop postgres");
-    writer.finish("switchover");
-
-    let members = whole(&cluster);
-    let writer = Writer::start(&cluster, &members[1]);
-    let servers = Vec::from_iter(cluster.nodes.iter().map(|node| node.pid));
-    send(&servers, Signal::SIGSTOP);
-    // At 50 rows per second, this outlasts the leader key twice.
-    writer.wait_for_rows(2000);
-    send(&servers, Signal::SIGCONT);
-    writer.finish("all servers paused");
-    assert_eq!(whole(&cluster)[0], members[0]);
-
-    for (fault, index, is_whole_machine) in [
-        ("standby paused", 2, true),
-        ("primary paused", 0, true),
-        ("primary cut off", 0, false),
-    ] {
-        let members = whole(&cluster);
-        let writer = Writer::start(&cluster, &members[1]);
-        // All traffic of a member passes through its node.
-        let paused = if is_whole_machine {
-            machine(&cluster, &members[index])
-        } else {
-            vec![node_pid(&cluster, members[index].node)]
-        };
-        send(&paused, Signal::SIGSTOP);
-        writer.wait_for_rows(100);
-        send(&paused, Signal::SIGCONT);
-        whole(&cluster);
-        writer.finish(fault);
-    }
-
-    let members = whole(&cluster);
-    let writer = Writer::start(&cluster, &members[1]);
-    cluster.kill(cluster.leader());
-    send(&machine(&cluster, &members[0]), Signal::SIGKILL);
-    writer.finish("primary and leader killed");
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn the_primary_takes_the_backups_while_the_service_app_is_down() {
-    let cluster = start(1, 3, &[]);
-    let members = create(&cluster, "");
-    let backups = || json(&cluster, "addon backups shop postgres");
-    eventually("the first backup is stored", || {
-        backups()["default_backup"].is_u64() && backups()["backing_up"] == false
-    });
-    let first = backups()["default_backup"].as_u64();
-    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
-    send(&machine(&cluster, &members[0]), Signal::SIGKILL);
-    eventually_within(PATIENCE, "a backup follows the failover", || {
-        backups()["default_backup"].as_u64() > first
-    });
-    told(&cluster, "addon backup shop postgres");
-
-    told(&cluster, "addon add copy postgres");
-    let service = service_app(&cluster, "shop");
-    let directory = tempfile::tempdir().expect("a directory");
-    let file = directory.path().join("backup.tar.gz").display().to_string();
-    told(&cluster, &format!("app download {service} --file {file}"));
-    told(&cluster, &format!("addon import copy postgres {file} --yes"));
-    assert_eq!(sql(&cluster, "copy", "SELECT count(*) FROM orders"), "1");
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
-    let cluster = start(1, 4, &[]);
-    told(&cluster, "settings set apps.lost_after_s=3");
-    let members = create(&cluster, "");
-    assert_eq!(members[0].name, service_app(&cluster, "shop"));
-    eventually("the database is recoverable", || {
-        json(&cluster, "addon list shop")["addons"][0]["recoverable"].is_object()
-    });
-    let insert = || sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
-    insert();
-    let before = now(&cluster);
-    insert();
-    let writer = Writer::start(&cluster, &members[1]);
-    send(&machine(&cluster, &members[0]), Signal::SIGKILL);
-    writer.finish("primary killed");
-    let (during, rows) = (now(&cluster), count(&cluster));
-    insert();
-    let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "1", "--yes"]);
-    assert!(refusal.contains("lacks the latest commits"), "{refusal}");
-    eventually_within(PATIENCE, "an alarm names the member", || {
-        String::from_utf8_lossy(&cluster.cli(&["alarm", "list"]).stdout).contains("has lost a member")
-    });
-    assert!(whole(&cluster).iter().all(|it| it.node != members[0].node));
-
-    told(
-        &cluster,
-        &format!("addon restore shop postgres --to {during} --yes"),
-    );
-    assert_eq!(count(&cluster), rows);
-    whole(&cluster);
-    told(
-        &cluster,
-        &format!("addon restore shop postgres --to {before} --yes"),
-    );
-    assert_eq!(count(&cluster), "1");
-    whole(&cluster);
-    is_gone(&cluster, &members[1].name);
-}
-
-/// Loses the service app and one more member. Returns the survivor, which has every commit.
-fn lose_two_members(cluster: &Cluster) -> Member {
-    told(cluster, "settings set apps.lost_after_s=3");
-    let members = create(cluster, "");
-    told(cluster, "addon backup shop postgres");
-    sql(cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
-    for member in &members[..2] {
-        send(&machine(cluster, member), Signal::SIGKILL);
-    }
-    members[2].clone()
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
-    let cluster = start(1, 5, &[]);
-    let survivor = lose_two_members(&cluster);
-    // Otherwise it would be elected.
-    let mut paused = machine(&cluster, &survivor);
-    paused.retain(|pid| *pid != node_pid(&cluster, survivor.node));
-    send(&paused, Signal::SIGSTOP);
-    let service = service_app(&cluster, "shop");
-    eventually_within(PATIENCE, "the service app waits for its node", || {
-        !json(&cluster, &format!("app get {service}"))["data"]["waiting_since"].is_null()
-    });
-    eventually_within(PATIENCE, "the survivor stops reporting", || {
-        with_role(&cluster, "unknown").contains(&survivor)
-    });
-    let listed = told(&cluster, &format!("app data list {service}"));
-    assert!(listed.contains("`onward addon members"), "{listed}");
-    assert!(!listed.contains("`onward app restore"), "{listed}");
-    let refusal = cluster.refusal(&["app", "start", &service, "--without-data", "--yes"]);
-    assert!(refusal.contains("addon promote"), "{refusal}");
-    told(&cluster, "addon restore shop postgres --yes");
-    eventually_within(PATIENCE, "the survivor is retired", || {
-        with_role(&cluster, "retired").contains(&survivor)
-    });
-    whole(&cluster);
-    assert!(told(&cluster, &format!("app data list {}", survivor.name)).contains("current"));
-    let refusal = cluster.refusal(&["app", "restore", &service, "--undo", "--yes"]);
-    assert!(
-        refusal.contains("may lack commits that the retired member"),
-        "{refusal}"
-    );
-    eventually("an alarm names the survivor", || {
-        let listed = cluster.cli(&["alarm", "list"]).stdout;
-        String::from_utf8_lossy(&listed).contains(&format!("retired member `{}`", survivor.name))
-    });
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn a_default_restore_does_not_skip_the_archive_when_most_agents_fail_together() {
-    let cluster = start(1, 4, &[]);
-    let members = create(&cluster, "");
-    told(&cluster, "addon backup shop postgres");
-    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
-    let flushed_at = told(&cluster, &format!("exec {} -- ./hook flush", members[0].name));
-    let flushed_at: i64 = flushed_at.trim().parse().expect("a time");
-    eventually("the row is archived", || {
-        let listed = json(&cluster, "addon list shop");
-        let until = listed["addons"][0]["recoverable"]["until"]
-            .as_str()
-            .unwrap_or_default();
-        chrono::DateTime::parse_from_rfc3339(until).is_ok_and(|it| it.timestamp_millis() >= flushed_at)
-    });
-    send(
-        &Vec::from_iter(members.iter().flat_map(|it| machine(&cluster, it))),
-        Signal::SIGKILL,
-    );
-    eventually_within(PATIENCE, "no member reports", || {
-        with_role(&cluster, "unknown").len() == 3
-    });
-    let agents_are = |state: &str| told(&cluster, "node list").matches(state).count() == 3;
-    eventually("the agents are unreachable", || agents_are("unreachable"));
-    let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "--yes"]);
-    assert!(refusal.contains("does not count as lost"), "{refusal}");
-    told(&cluster, "settings set apps.lost_agents_max_percent=100");
-    eventually("the agents are lost", || agents_are("lost"));
-    told(&cluster, "addon restore shop postgres --yes");
-    eventually("the row is back", || {
-        let query = [
-            "addon",
-            "shell",
-            "shop",
-            "postgres",
-            "--",
-            "-XAtc",
-            "SELECT count(*) FROM orders",
-        ];
-        cluster.cli(&query).stdout == b"1\n"
-    });
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
 fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     let cluster = start(3, 0, &[]);
     let clone = Clone::new();
@@ -535,101 +342,6 @@ fn options_restores_and_the_return_to_one_server_keep_every_commit() {
     assert!(!directories().is_empty());
     told(&cluster, "trash empty --all --yes");
     eventually("all data is deleted", || directories().is_empty());
-}
-
-/// Cuts the power just after a switchover, and restores the cluster on the service app's node alone.
-fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
-    let cluster = start(3, 0, &[]);
-    told(&cluster, "addon add shop postgres");
-    sql(&cluster, "shop", CREATE);
-    told(&cluster, "addon set shop postgres --replicas 1");
-    let backup = cluster.dir.path().join("old.backup").display().to_string();
-    cluster.ok(&["cluster", "backup", &backup]);
-    told(&cluster, "addon set shop postgres --replicas 3");
-    let service = whole(&cluster).remove(0);
-    if has_group {
-        cluster.ok(&["cluster", "backup", &backup, "--force"]);
-    }
-    told(&cluster, "addon switchover shop postgres");
-    let mut members = whole(&cluster);
-    let url = url(&cluster, &members[0], "DATABASE_URL");
-    let directory = |member: &Member| {
-        let apps = cluster.node(member.node).dir.join("data-apps");
-        apps.join(&member.name).join("postgres")
-    };
-    if is_service_behind {
-        send(&machine(&cluster, &service), Signal::SIGKILL);
-        members.retain(|it| *it != service);
-    }
-    psql(&url, "INSERT INTO orders SELECT FROM generate_series(1, 100)");
-    for member in &members {
-        send(&machine(&cluster, member), Signal::SIGKILL);
-    }
-
-    let node = cluster.node(service.node);
-    cluster.wait_for_end(node.id);
-    std::fs::remove_dir_all(node.dir.join("data")).expect("the server's data");
-    let key = std::fs::read_to_string(cluster.dir.path().join("recovery-key")).expect("a recovery key");
-    let config = node.dir.join("onward.toml");
-    let settings = std::fs::read_to_string(&config).expect("a configuration");
-    let (settings, _) = settings.split_once("[[members]]").expect("the members");
-    std::fs::write(&config, settings.replacen("node_id =", "# node_id =", 1)).expect("writable");
-    let mut restore = Command::new(ONWARD);
-    said(&run(
-        restore.args(["restore", &backup, "--config"]).arg(config),
-        &key,
-    ));
-    let _server = cluster.revive_with(node.id, &[("PATH", &path())]);
-    eventually_within(PATIENCE, "the database waits for a decision", || {
-        let log = std::fs::read_to_string(node.dir.join("onward.log")).expect("a log");
-        log.contains("may lack commits") || (has_group && !with_role(&cluster, "detached").is_empty())
-    });
-    // No request stands for the decision.
-    let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "1"]);
-    assert!(refusal.contains("After a restore of the cluster"), "{refusal}");
-    assert_eq!(with_role(&cluster, "retired"), []);
-    told(&cluster, &format!("app stop {} --yes", service.name));
-    if has_group {
-        let refusal = cluster.refusal(&["app", "start", &members[0].name, "--without-data"]);
-        assert!(refusal.contains("no primary"), "{refusal}");
-        cluster.refusal(&[
-            "addon",
-            "set",
-            "shop",
-            "postgres",
-            "--replicas",
-            "1",
-            "--wait",
-            "5s",
-        ]);
-        assert_eq!(with_role(&cluster, "retired"), []);
-    }
-    if is_service_behind {
-        std::fs::rename(directory(&service), cluster.dir.path().join("behind")).expect("a directory");
-        let mut copy = Command::new("cp");
-        said(&run(
-            copy.arg("-a").args([directory(&members[0]), directory(&service)]),
-            "",
-        ));
-    }
-    std::fs::write(directory(&service).join("accept.signal"), "").expect("writable");
-    told(&cluster, &format!("app start {}", service.name));
-    told(&cluster, "addon set shop postgres --replicas 1");
-    assert_eq!(count(&cluster), "100");
-    told(&cluster, &format!("app restart {}", service.name));
-    assert_eq!(count(&cluster), "100");
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn a_former_standby_keeps_the_commits_of_a_new_primary() {
-    restore_an_older_cluster(false, true);
-}
-
-#[test]
-#[ignore = "takes minutes: make nightly"]
-fn a_restored_cluster_continues_with_the_former_primary() {
-    restore_an_older_cluster(true, false);
 }
 
 #[test]

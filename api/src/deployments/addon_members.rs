@@ -138,6 +138,7 @@ pub(super) fn describe(event: Event) -> (&'static str, Option<String>) {
         Event::Reset => ("members_reset", None),
         Event::Forgotten { member } => ("member_removed", Some(member.0)),
         Event::Promoted { member } => ("member_promoted", Some(member.0)),
+        Event::FellBehind { member } => ("member_behind_archive", Some(member.0)),
         Event::Expired { key } => ("lease_expired", Some(key)),
         Event::Written { key, value } => match value.map(|value| value.meaning) {
             Some(Meaning::Leader(member)) => ("primary_elected", Some(member.0)),

@@ -21,12 +21,12 @@ use crate::wire::latest::apps::Event;
 use crate::wire::operations::Receipt;
 use download::{DownloadBackup, download};
 use import::{import, recover};
-use onward_statemachine::NodeId;
 use onward_statemachine::access::Action;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
     self, BackupCommand, BackupEvent, DirectoryCommand, Operation, Undo,
 };
+use onward_statemachine::{Fault, NodeId, View};
 
 fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Restoring> {
     let step = operation.map(|operation| match operation {
@@ -85,11 +85,13 @@ pub(super) fn recoverable(directories: &data::Directories) -> Vec<RecoverablePer
 }
 
 fn described(
+    view: &dyn View,
+    name: &Name,
     home: Option<&data::Data>,
-    row: &data::Backups,
     directories: &data::Directories,
-    archive: &data::Archive,
-) -> Backups {
+) -> Result<Backups, Fault> {
+    let row = &data::backups(view, name)?;
+    let archive = data::archive(view, name)?;
     let recovery = directories.replay.as_ref().map(|_| &archive.recovery);
     let backup = |it: &data::Backup| Backup {
         backup: it.number,
@@ -107,7 +109,7 @@ fn described(
         Some(Undo::Backup(number)) => (true, Some(number)),
         None => (false, None),
     };
-    Backups {
+    Ok(Backups {
         backups: row.kept.iter().rev().map(backup).collect(),
         default_backup: directories.default_backup(home, row),
         backing_up: row.asked.is_some(),
@@ -122,7 +124,7 @@ fn described(
         }),
         verifying: directories.verifying.map(|it| it.backup),
         recoverable: recoverable(directories),
-        default_time: archive.default_time(directories, home).map(time),
+        default_time: data::default_time(view, name, directories)?.map(time),
         recovered_to: directories.replay.as_ref().map(|it| time(it.until)),
         recovery_details: recovery.map(|it| it.notes.clone()).filter(|it| !it.is_empty()),
         unrecovered_until: recovery.and_then(|it| it.missing_until).map(time),
@@ -133,7 +135,7 @@ fn described(
         member_ahead: None,
         can_undo,
         undo_backup,
-    }
+    })
 }
 
 pub(super) fn event(app: Name, event: BackupEvent) -> Event {
@@ -190,12 +192,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
     let found = app.read(read.fresh, |view| {
         let directories = data::directories(view, &name)?;
         let home = data::get(view, &name)?;
-        let mut backups = described(
-            home.as_ref(),
-            &data::backups(view, &name)?,
-            &directories,
-            &data::archive(view, &name)?,
-        );
+        let mut backups = described(view, &name, home.as_ref(), &directories)?;
         let files = data::with_sizes(view, data::backup_files(view, &name, |_| true)?)?;
         backups.stored_size = files
             .iter()

@@ -109,7 +109,7 @@ pub(crate) fn archive(view: &dyn View, name: &Name, row: &Directories) -> Result
         );
     }
     let (app, budget_mib) = (name.clone(), archive.budget.unwrap_or_default() >> 20);
-    if archive.is_behind(row) {
+    if data::is_behind_archive(view, name)? {
         alarms.push(AppAlarm::BehindArchive { app, owner, addon });
     } else if archive.is_shortened {
         alarms.push(AppAlarm::ArchiveShortened {

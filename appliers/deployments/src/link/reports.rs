@@ -221,7 +221,10 @@ pub(super) fn commands(view: &dyn View, node: NodeId, mut report: Report) -> Res
             };
             archive(view, app, (batch.digest, size), DirectoryCommand::Archive(extend))?
         }
-        Report::BehindArchive { app } => ArchiveCommand::ReportBehind.on(&app),
+        Report::BehindArchive { app } => match replication::group_of(view, &app)? {
+            Some((id, _)) => replication::Command::ReportBehind { member: app }.on(&id),
+            None => ArchiveCommand::ReportBehind.on(&app),
+        },
         Report::Replayed { app, notes } => ArchiveCommand::ReportRecovery { notes }.on(&app),
         Report::BackupTaken {
             app,

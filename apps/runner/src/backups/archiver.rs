@@ -5,7 +5,7 @@ use crate::{Assignment, DataLocation, Report};
 use onward_node::Tasks;
 use onward_node::alarms::HostAlarm;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{ArchiveEnd, SAFEGUARDS_FEATURE_LEVEL};
+use onward_statemachine::deployments::data::{ArchiveEnd, ArchiveWriter, SAFEGUARDS_FEATURE_LEVEL};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -101,11 +101,13 @@ impl Backups {
     }
 
     /// A database that started without writes that it has archived would serve old data, and write other WAL in their place.
+    /// A member of a replicated database starts nevertheless, because it may catch up. Until then, it is not elected.
     pub async fn check_is_not_behind(&self, app: &Name) -> Result<(), String> {
         if !self.archives_wal(&self.link.assignment(), app) {
             return Ok(());
         }
-        let Some(end) = self.archive_end(app).await?.filter(|it| it.is_own) else {
+        let end = self.archive_end(app).await?;
+        let Some(end) = end.filter(|it| it.writer != ArchiveWriter::Other) else {
             return Ok(());
         };
         let newest = self.copier.newest_wal(app).await?;
@@ -113,6 +115,9 @@ impl Backups {
             return Ok(());
         }
         report(&*self.link, Report::BehindArchive { app: app.clone() }).await?;
+        if end.writer == ArchiveWriter::Group {
+            return Ok(());
+        }
         Err(format!(
             "the database lacks writes that it has archived, up to WAL file {}; see `onward alarm list`",
             end.segment.position

@@ -177,21 +177,36 @@ pub async fn lose_machine(call: &Call) -> Done {
     is_dispensable.then(|| state.destroy(host))
 }
 
+/// Of the target, or of all agents at once, as by their hypervisor.
 pub async fn take_snapshot(call: &Call) -> Done {
-    let (host, mut state) = (call.host()?, call.site.lock());
-    // A server that returns from a snapshot refuses to start.
-    state.hosts[host]
-        .is_agent
-        .then(|| state.hosts[host].snapshot = Some(state.hosts[host].volume.clone()))
+    let (target, mut state) = (call.host()?, call.site.lock());
+    let mut taken = None;
+    for (index, host) in state.hosts.iter_mut().enumerate() {
+        // A server that returns from a snapshot refuses to start.
+        if host.is_agent && (index == target || strikes_all(call)) {
+            host.snapshot = Some(host.volume.clone());
+            taken = Some(());
+        }
+    }
+    taken
 }
 
-/// Reverts the target if it has a snapshot, and otherwise any host that has one.
+fn strikes_all(call: &Call) -> bool {
+    call.choice.is_multiple_of(3)
+}
+
+/// Reverts the target if it has a snapshot, and otherwise any host that has one, or all of them.
 pub async fn revert_to_snapshot(call: &Call) -> Done {
     let (target, mut state) = (call.host()?, call.site.lock());
-    let host = [target]
-        .into_iter()
-        .chain(0..state.hosts.len())
-        .find(|it| state.hosts[*it].snapshot.is_some())?;
+    let mut hosts = [target].into_iter().chain(0..state.hosts.len());
+    hosts.find_map(|host| revert(&mut state, host))?;
+    if strikes_all(call) {
+        while hosts.find_map(|host| revert(&mut state, host)).is_some() {}
+    }
+    Some(())
+}
+
+fn revert(state: &mut State, host: usize) -> Done {
     let snapshot = state.hosts[host].snapshot.take()?;
     state.power_off(host);
     let volume = std::mem::replace(&mut state.hosts[host].volume, snapshot);

@@ -91,6 +91,11 @@ impl Properties for Command {
     fn feature_level(&self) -> u32 {
         match self {
             Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
+            Command::ReportHealth { .. }
+            | Command::Replication {
+                command: replication::Command::ReportBehind { .. },
+                ..
+            } => data::SAFEGUARDS_FEATURE_LEVEL,
             Command::Configure { .. }
             | Command::Upgrade { .. }
             | Command::Replication { .. }
@@ -103,7 +108,6 @@ impl Properties for Command {
                 report: Report::RotationRefused,
                 ..
             } => crate::access::INVENTORY_FEATURE_LEVEL,
-            Command::ReportHealth { .. } => data::SAFEGUARDS_FEATURE_LEVEL,
             _ => DETECTION_FEATURE_LEVEL,
         }
     }

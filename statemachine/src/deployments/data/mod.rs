@@ -42,8 +42,9 @@ mod wal;
 pub use activity::{Activity, Work};
 pub(crate) use activity::{admits, is_reverting, may_serve_on};
 pub use archive::{
-    Archive, ArchiveCommand, ArchiveEnd, ArchiveEvent, Gap, GapCause, Position, Recovery, SEGMENT_BYTES,
-    Segment, archive, archive_end, archiving, expires_at, first_break, needs_base, pending_flush, segments,
+    Archive, ArchiveCommand, ArchiveEnd, ArchiveEvent, ArchiveWriter, Gap, GapCause, Position, Recovery,
+    SEGMENT_BYTES, Segment, archive, archive_end, archiving, default_time, expires_at, first_break,
+    is_behind_archive, needs_base, pending_flush, segments,
 };
 pub use backups::{
     Backup, BackupCommand, BackupEvent, Backups, HOLDERS, Restoring, UPLOADED, all_backups, backups, holder,

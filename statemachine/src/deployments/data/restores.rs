@@ -4,7 +4,7 @@ use super::directories::*;
 use super::draft::{Draft, Verdict};
 use super::{
     Backup, BackupCommand, BackupEvent, Base, DirectoryEvent, Event, Failure, Layout, Refusal, UPLOADED,
-    archive, backups, is_external,
+    backups, default_time, is_external,
 };
 use crate::core::{NodeId, Revision};
 use crate::files;
@@ -16,9 +16,7 @@ impl Draft<'_> {
                 self.begin_load(backup)
             }
             BackupCommand::Restore { backup: None, node }
-                if archive(self.view, &self.app)?
-                    .default_time(&self.row, self.data.as_ref())
-                    .is_some() =>
+                if default_time(self.view, &self.app, &self.row)?.is_some() =>
             {
                 self.begin_recovery(&self.app.clone(), None, node)
             }

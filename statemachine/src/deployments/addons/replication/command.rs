@@ -34,6 +34,8 @@ pub enum Command {
     Forget { member: Name },
     /// Let the only member that runs become the primary, and give up any commits that it lacks.
     Promote { member: Name },
+    /// The member starts without writes that the database has archived. From feature level 13 on.
+    ReportBehind { member: Name },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -90,6 +92,13 @@ pub(in crate::deployments::addons) fn decide(
         (Command::Dissolve, Some(group)) => dissolve(view, &addon, group),
         (Command::SwitchOver { to }, Some(group)) => switch_over(view, group, to.as_ref()),
         (Command::Promote { member }, Some(group)) => promote(view, group, member.clone()),
+        (Command::ReportBehind { member }, Some(group)) => {
+            if !group.members.contains(member) {
+                return refuse(Refusal::Outdated);
+            }
+            let member = member.clone();
+            Ok(Event::FellBehind { member })
+        }
         (Command::Expire { key, expect }, Some(group)) => {
             if group.keys.get(key).map(|entry| entry.modified) != Some(*expect) {
                 return refuse(Refusal::Outdated);
@@ -208,6 +217,11 @@ fn write(
     // once that has stopped for a restore, and an undo loses nothing.
     if (elects || key == SYNC) && query::is_frozen(view, group)? {
         return refuse(Refusal::Busy);
+    }
+    if let Some(Meaning::Leader(member)) = value.map(|it| &it.meaning)
+        && query::is_behind_archive(view, group, member)?
+    {
+        return refuse(Refusal::NoCandidate);
     }
     // Any two members include one with every commit, and Patroni compares those that run.
     let runs = |member: &&Name| group.state(member).is_some_and(|it| it != MemberState::Starting);

@@ -34,6 +34,9 @@ pub enum Event {
     Promoted {
         member: Name,
     },
+    FellBehind {
+        member: Name,
+    },
 }
 
 pub(in crate::deployments::addons) fn evolve(
@@ -79,7 +82,11 @@ pub(in crate::deployments::addons) fn evolve(
             row.retired.retain(|it| it.app != *member);
             forget_member(txn, member)?;
         }
-        Event::Written { .. } | Event::Expired { .. } | Event::Reset | Event::Promoted { .. } => {
+        Event::Written { .. }
+        | Event::Expired { .. }
+        | Event::Reset
+        | Event::Promoted { .. }
+        | Event::FellBehind { .. } => {
             if let Some(group) = &mut row.group {
                 change_keys(group, ctx, event);
             }
@@ -99,6 +106,7 @@ fn change_keys(group: &mut Group, ctx: &Context, event: &Event) {
         Event::Written { key, value } => write(group, ctx, key, value.clone()),
         Event::Expired { key } => drop(group.keys.remove(key)),
         Event::Promoted { member } => promote(group, ctx, member),
+        Event::FellBehind { member } => fall_behind(group, ctx, member),
         _ => {
             group.keys.retain(|key, _| key == INITIALIZE);
             group.primary = None;
@@ -112,7 +120,8 @@ fn change_keys(group: &mut Group, ctx: &Context, event: &Event) {
 
 /// Patroni elects only the members that its `sync` key names, and that its `failsafe` key lists if that exists.
 fn promote(group: &mut Group, ctx: &Context, member: &Name) {
-    group.keys.retain(|key, _| key != FAILSAFE && key != SWITCHOVER);
+    let void = [FAILSAFE, SWITCHOVER, &behind_key(member)];
+    group.keys.retain(|key, _| !void.contains(&key.as_str()));
     let in_sync = Value {
         text: format!(r#"{{"leader":"{member}","sync_standby":null}}"#),
         meaning: Meaning::InSync([member.clone()].into()),
@@ -123,6 +132,19 @@ fn promote(group: &mut Group, ctx: &Context, member: &Name) {
         meaning: Meaning::PromotedAt(ctx.now),
     };
     write(group, ctx, PROMOTED, Some(promoted));
+}
+
+/// The member's keys may have outlasted its former process. With the leader key, it would continue as the primary.
+fn fall_behind(group: &mut Group, ctx: &Context, member: &Name) {
+    group.keys.retain(|_, entry| {
+        !matches!(&entry.value.meaning, Meaning::Leader(name) | Meaning::Member(name, _) if name == member)
+    });
+    group.primary.take_if(|it| it == member);
+    let value = Value {
+        text: member.0.clone(),
+        meaning: Meaning::Other,
+    };
+    write(group, ctx, &behind_key(member), Some(value));
 }
 
 fn write(group: &mut Group, ctx: &Context, key: &str, value: Option<Value>) {
@@ -143,6 +165,9 @@ fn write(group: &mut Group, ctx: &Context, key: &str, value: Option<Value>) {
             if let Meaning::InSync(members) = &value.meaning {
                 group.is_strict |= members.len() > 1;
                 group.is_unverified &= members.is_empty();
+            }
+            if let Meaning::Member(member, MemberState::Streaming | MemberState::Primary) = &value.meaning {
+                group.keys.remove(&behind_key(member));
             }
             let modified = ctx.revision;
             group.keys.insert(key.to_owned(), Entry { value, modified });

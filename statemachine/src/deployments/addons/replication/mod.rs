@@ -17,8 +17,8 @@ pub use command::{Command, Refusal};
 pub use event::Event;
 pub(super) use event::{evolve, forget, restore};
 pub use query::{
-    Restart, before_restart, get, group_of, is_frozen, is_redundant, is_superseded, resets, successor,
-    working_group,
+    Restart, before_restart, get, group_of, is_behind_archive, is_frozen, is_redundant, is_superseded,
+    resets, successor, working_group,
 };
 pub use routes::{Port, Via, is_port_name, ports_of, routes};
 pub use types::*;

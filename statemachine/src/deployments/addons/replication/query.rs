@@ -65,6 +65,16 @@ pub fn is_frozen(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     Ok(is_replacing || row.replaced > group.formed)
 }
 
+/// Whether a member must not be elected, because it may have been reverted to a snapshot. A user accepts its data by closing
+/// the archive's chain.
+pub fn is_behind_archive(view: &dyn View, group: &Group, member: &Name) -> Result<bool, Fault> {
+    let Some(report) = group.keys.get(&behind_key(member)) else {
+        return Ok(false);
+    };
+    let row = data::directories(view, group.service())?;
+    Ok(row.growing_chain().is_some_and(|it| it.first < report.modified))
+}
+
 /// A standby that can take over now, and that `accepts` with its node.
 pub fn successor(
     view: &dyn View,

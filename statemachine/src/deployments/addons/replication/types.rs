@@ -18,6 +18,11 @@ pub const FAILSAFE: &str = "failsafe";
 /// A key of Onward's own, which Patroni ignores.
 pub const PROMOTED: &str = "promoted";
 
+/// Onward's key for a member that has started without archived writes, and has not followed a primary since.
+pub(super) fn behind_key(member: &Name) -> String {
+    format!("behind/{member}")
+}
+
 /// The row of an add-on that is or was replicated.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replication {

@@ -4,7 +4,9 @@ use super::super::draft::{Draft, Verdict};
 use super::super::{
     Base, Chain, DirectoryCommand, DirectoryEvent, Identity, Refusal, Replay, WalBatch, batches, directories,
 };
-use super::{Archive, ArchiveEvent, FLUSHES, Gap, GapCause, Position, SEGMENTS, Segment, archive};
+use super::{
+    Archive, ArchiveEvent, FLUSHES, Gap, GapCause, Position, SEGMENTS, Segment, archive, is_behind_archive,
+};
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, Order, Range, Revision};
 use crate::deployments::addons::{self, replication};
@@ -84,7 +86,7 @@ impl Draft<'_> {
                 ref segments,
             } => return self.extend(&archive, directory, batch, segments),
             ArchiveCommand::ReportBehind => {
-                let is_new = self.row.growing_chain().is_some() && !archive.is_behind(&self.row);
+                let is_new = self.row.growing_chain().is_some() && !is_behind_archive(self.view, &self.app)?;
                 self.row.current.filter(|_| is_new).map(ArchiveEvent::FellBehind)
             }
             ArchiveCommand::ReportRecovery { ref notes } => (self.row.replay.is_some()
@@ -309,7 +311,7 @@ impl Draft<'_> {
     /// Continues with a directory that lacks archived writes. They stay recoverable.
     pub(in super::super) fn accept_older_data(&mut self) -> Verdict {
         if let Some(chain) = self.row.growing_chain().cloned()
-            && archive(self.view, &self.app)?.is_behind(&self.row)
+            && is_behind_archive(self.view, &self.app)?
         {
             self.break_chain(&chain, None);
         }

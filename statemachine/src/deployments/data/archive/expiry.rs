@@ -89,7 +89,7 @@ fn shortened(row: &Directories, backups: &Backups) -> Option<Vec<Chain>> {
 
 /// A restore needs the WAL that it has planned with, and the backups of lost data may be all that is left of it.
 fn may_expire(view: &dyn View, app: &Name, row: &Directories, days: u32) -> Result<bool, Fault> {
-    let is_lost = archive(view, app)?.default_time(row, super::super::get(view, app)?.as_ref());
+    let is_lost = super::default_time(view, app, row)?;
     Ok(row.operation.is_none() && (days == 0 || is_lost.is_none()))
 }
 

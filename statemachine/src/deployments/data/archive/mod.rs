@@ -12,7 +12,7 @@ pub(super) use event::evolve;
 pub use expiry::{expires_at, needs_base};
 pub use segment::{Position, SEGMENT_BYTES, Segment, first_break};
 
-use super::{Data, Directories, Identity, SAFEGUARDS_FEATURE_LEVEL, directories};
+use super::{Directories, Identity, SAFEGUARDS_FEATURE_LEVEL, directories};
 use crate::core::{Fault, Millis, Range, Revision, Table, View};
 use crate::deployments::addons::replication;
 use crate::deployments::apps::Name;
@@ -79,8 +79,18 @@ pub struct Recovery {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ArchiveEnd {
     pub segment: Segment,
-    /// Whether this server has written the file, and runs without standbys. A member may lag behind the archive.
-    pub is_own: bool,
+    pub writer: ArchiveWriter,
+}
+
+/// How an app relates to the last file of an archive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ArchiveWriter {
+    /// It has written the file, and runs without standbys.
+    Itself,
+    /// It is a member of a replicated database, and may lack the file as long as it is a standby.
+    Group,
+    /// It runs alone, and the file is from a former member or from other data.
+    Other,
 }
 
 pub(super) const ARCHIVES: Table<Name, Archive> = Table::new(keys::WAL_ARCHIVES, "wal archives");
@@ -90,16 +100,6 @@ pub(super) const FLUSHES: Table<Name, Revision> = Table::new(keys::WAL_FLUSHES, 
 impl Archive {
     pub fn needs_check(&self) -> bool {
         self.unproven > self.checked
-    }
-
-    /// Whether the app's directory lacks writes that the archive has.
-    pub fn is_behind(&self, row: &Directories) -> bool {
-        self.behind.is_some() && self.behind == row.current && row.growing_chain().is_some()
-    }
-
-    /// As [`Directories::default_time`]. The data of a directory that is behind is as good as lost.
-    pub fn default_time(&self, row: &Directories, data: Option<&Data>) -> Option<Millis> {
-        row.default_time(data.filter(|_| !self.is_behind(row)))
     }
 
     /// Whether this share of the budget is used.
@@ -129,10 +129,38 @@ pub fn archive_end(view: &dyn View, app: &Name) -> Result<Option<ArchiveEnd>, Fa
     if directories(view, owner)?.growing_chain().is_none() {
         return Ok(None);
     }
-    Ok(archive(view, owner)?.end.map(|(segment, member)| ArchiveEnd {
-        segment,
-        is_own: group.is_none() && member == *app,
-    }))
+    let Some((segment, member)) = archive(view, owner)?.end else {
+        return Ok(None);
+    };
+    let writer = match &group {
+        None if member == *app => ArchiveWriter::Itself,
+        Some((_, group)) if owner != app || !replication::is_frozen(view, group)? => ArchiveWriter::Group,
+        _ => ArchiveWriter::Other,
+    };
+    Ok(Some(ArchiveEnd { segment, writer }))
+}
+
+/// Whether a database is down because it lacks writes that it has archived.
+pub fn is_behind_archive(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    if let Some((_, group)) = replication::working_group(view, app)? {
+        let mut is_behind = false;
+        for member in group.members.iter().filter(|it| group.is_in_sync(it)) {
+            is_behind |= replication::is_behind_archive(view, &group, member)?;
+        }
+        return Ok(is_behind && group.leader().is_none() && group.service() == app);
+    }
+    let Some(behind) = ARCHIVES.get(view, app)?.and_then(|it| it.behind) else {
+        return Ok(false);
+    };
+    let row = directories(view, app)?;
+    Ok(row.current == Some(behind) && row.growing_chain().is_some())
+}
+
+/// As [`Directories::default_time`]. Data that is behind its archive is as good as lost.
+pub fn default_time(view: &dyn View, app: &Name, row: &Directories) -> Result<Option<Millis>, Fault> {
+    let is_behind = is_behind_archive(view, app)?;
+    let data = super::get(view, app)?;
+    Ok(row.default_time(data.as_ref().filter(|_| !is_behind)))
 }
 
 /// The files of a batch. Empty if it was archived without them.
