@@ -33,9 +33,11 @@ fn backed_up_data(view: &dyn View, name: &Name) -> Result<Option<(NodeId, Direct
     let (Some(row), Some(data)) = (apps::get(view, name)?, data::get(view, name)?) else {
         return Ok(None);
     };
+    // A backup in progress may be complete, with only its report missing.
+    let backups = data::backups(view, name)?;
     let applies = !row.deleting
         && system::gate(view)?.feature_level >= data::DIRECTORIES_FEATURE_LEVEL
-        && !data::backups(view, name)?.kept.is_empty()
+        && (!backups.kept.is_empty() || backups.asked.is_some())
         && apps::deletion_keeps_data(view, name, &row)?;
     Ok(applies.then_some((data.node, data::directories(view, name)?)))
 }
