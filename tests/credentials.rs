@@ -9,7 +9,7 @@ use onward_api::client::hash_digits;
 use serde_json::{Value, json};
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 
 fn admin(cluster: &Secure, line: &str) -> String {
     cluster.ok(&words(line), "").trim().to_owned()
@@ -397,4 +397,38 @@ fn a_person_is_revoked_completely_and_their_access_to_data_is_on_record() {
     let empty = with_token(&cluster, "", "whoami");
     assert!(String::from_utf8_lossy(&empty.stderr).contains("ONWARD_TOKEN is set but empty"));
     assert!(!empty.status.success());
+}
+
+#[test]
+fn git_accepts_the_new_ca_and_the_earlier_ones_after_several_rotations() {
+    let cluster = Secure::start(1);
+    admin(&cluster, "app create shop");
+    let directory = tempfile::tempdir().expect("a directory");
+    let mut authorities = vec![admin(&cluster, "https ca")];
+    for _ in 0..6 {
+        admin(&cluster, "cluster rotate-keys --yes");
+        authorities.push(admin(&cluster, "https ca"));
+    }
+    let accepts = |authority: &str| {
+        let file = directory.path().join("ca.pem");
+        fs::write(&file, format!("{authority}\n")).expect("writable");
+        let mut git = Command::new("git");
+        git.args([
+            "ls-remote",
+            &format!("{}/git/shop", cluster.text("/nodes/0/http")),
+        ])
+        .envs([
+            ("GIT_SSL_CAINFO", file.as_os_str()),
+            ("GIT_TERMINAL_PROMPT", "0".as_ref()),
+        ]);
+        // The server asks for a token only after the handshake.
+        String::from_utf8_lossy(&run(&mut git, "").stderr).contains("could not read Username")
+    };
+    assert!(authorities.iter().all(|it| accepts(it)));
+
+    admin(&cluster, "cluster rotate-keys --yes");
+    assert!(!accepts(&authorities[0]));
+    let refusal = run(&mut cluster.cli(&words("app list")), "");
+    let refusal = String::from_utf8_lossy(&refusal.stderr);
+    assert!(refusal.contains("--ca-fingerprint"), "{refusal}");
 }

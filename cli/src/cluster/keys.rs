@@ -63,7 +63,7 @@ pub(crate) fn advice(renewed: &RenewedKeys, exposed: &[String]) -> String {
         );
     }
     text += &format!(
-        "Existing clients keep working for 30 days and must sign in again before then:\n  onward login SERVER \
+        "Clients that trust the previous CA keep working for 30 days and must sign in again before then:\n  onward login SERVER \
          --ca-fingerprint {}\nClient certificates from `onward certificate` are no longer valid; issue new ones.\n",
         renewed.authority
     );

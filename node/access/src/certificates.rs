@@ -19,9 +19,12 @@ use sha2::{Digest, Sha256};
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use x509_parser::parse_x509_certificate;
 
 /// How long clients that trust an authority accept its successor.
 pub const VOUCHED_FOR: Duration = Duration::from_secs(30 * 24 * 60 * 60);
+/// rustls follows no more intermediate certificates.
+const VOUCHERS_MAX: usize = 6;
 /// How long the certificate of a server is valid. It is renewed when two thirds of that are over.
 pub(crate) const LIFE: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
@@ -68,6 +71,7 @@ impl Purpose {
 pub(crate) struct Authority {
     certificate: CertificateDer<'static>,
     certificate_pem: String,
+    name: String,
     issuer: Issuer<'static, KeyPair>,
     /// Its cross-certificates from earlier authorities, as PEM: clients that trust one of those accept it for a while.
     vouchers: String,
@@ -75,6 +79,7 @@ pub(crate) struct Authority {
 
 const KEY_BEGINS: &str = "-----BEGIN PRIVATE KEY-----";
 const CERTIFICATE_BEGINS: &str = "-----BEGIN CERTIFICATE-----";
+const CERTIFICATE_ENDS: &str = "-----END CERTIFICATE-----\n";
 
 /// Limits a certificate to `life` before and after a time, since the clocks of two machines may differ.
 fn limit(params: &mut CertificateParams, now: SystemTime, life: Duration) {
@@ -84,14 +89,28 @@ fn limit(params: &mut CertificateParams, now: SystemTime, life: Duration) {
     params.not_after = epoch + now + life;
 }
 
-/// The certificate parameters of the authority with this key. The name includes part of the key, so that a program that
-/// trusts several clusters can tell them apart.
-fn description(role: &str, key: &KeyPair) -> Result<CertificateParams, rcgen::Error> {
-    let mut params = CertificateParams::new(Vec::<String>::new())?;
+/// The name includes part of the key, so that a program that trusts several clusters can tell them apart.
+fn name_for(role: &str, key: &KeyPair) -> String {
     let digest = hex(&Sha256::digest(key.public_key_raw()));
-    params
-        .distinguished_name
-        .push(DnType::CommonName, format!("Onward {role} {}", &digest[..16]));
+    format!("Onward {role} {}", &digest[..16])
+}
+
+fn common_name(certificate: &[u8]) -> Option<String> {
+    let (_, parsed) = parse_x509_certificate(certificate).ok()?;
+    let name = parsed.subject().iter_common_name().next()?;
+    name.as_str().ok().map(str::to_owned)
+}
+
+fn has_expired(certificate: &[u8], now: SystemTime) -> bool {
+    let now = now.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
+    parse_x509_certificate(certificate)
+        .is_ok_and(|(_, it)| it.validity().not_after.timestamp() < now.cast_signed())
+}
+
+/// The certificate parameters of an authority.
+fn description(name: &str) -> Result<CertificateParams, rcgen::Error> {
+    let mut params = CertificateParams::new(Vec::<String>::new())?;
+    params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     Ok(params)
@@ -101,27 +120,43 @@ impl Authority {
     /// A new authority for `role`.
     pub(crate) fn new(role: &str) -> Result<Self, CertificateError> {
         let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
-        let params = description(role, &key)?;
+        Authority::with_name(name_for(role, &key), key)
+    }
+
+    fn with_name(name: String, key: KeyPair) -> Result<Self, CertificateError> {
+        let params = description(&name)?;
         let certificate = params.self_signed(&key)?;
         Ok(Authority {
             certificate: certificate.der().clone(),
             certificate_pem: certificate.pem(),
+            name,
             issuer: Issuer::new(params, key),
             vouchers: String::new(),
         })
     }
 
     /// A new authority that takes the place of this one.
-    pub(crate) fn successor(&self, role: &str) -> Result<Self, CertificateError> {
-        let next = Authority::new(role)?;
-        let mut params = description(role, next.issuer.key())?;
+    ///
+    /// It should keep the name, because GnuTLS, which Git uses on Debian, looks for a trusted CA only under the names in the
+    /// oldest cross-certificate. But releases before 0.4.0 derive the name from the key.
+    pub(crate) fn successor(&self, role: &str, keeps_name: bool) -> Result<Self, CertificateError> {
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?;
+        let name = if keeps_name {
+            self.name.clone()
+        } else {
+            name_for(role, &key)
+        };
+        let next = Authority::with_name(name, key)?;
+        let mut params = description(&next.name)?;
         limit(&mut params, SystemTime::now(), VOUCHED_FOR);
         params.use_authority_key_identifier_extension = true;
-        let voucher = params.signed_by(next.issuer.key(), &self.issuer)?;
-        Ok(Authority {
-            vouchers: voucher.pem() + &self.vouchers,
-            ..next
-        })
+        let mut vouchers = params.signed_by(next.issuer.key(), &self.issuer)?.pem();
+        vouchers.extend(
+            self.vouchers
+                .split_inclusive(CERTIFICATE_ENDS)
+                .take(VOUCHERS_MAX - 1),
+        );
+        Ok(Authority { vouchers, ..next })
     }
 
     /// Parses the CA that [`Authority::to_pem`] or [`Authority::to_pem_with_key_last`] wrote.
@@ -136,10 +171,14 @@ impl Authority {
         let key =
             PrivatePkcs8KeyDer::from_pem_slice(key.as_bytes()).map_err(|_| CertificateError::Incomplete)?;
         let key = KeyPair::try_from(&key)?;
+        let name = common_name(&certificate)
+            .filter(|name| name.starts_with(&format!("Onward {role} ")))
+            .ok_or(CertificateError::Mismatch)?;
         let authority = Authority {
             certificate,
             certificate_pem: certificate_pem.to_owned(),
-            issuer: Issuer::new(description(role, &key)?, key),
+            issuer: Issuer::new(description(&name)?, key),
+            name,
             vouchers: before_key.to_owned() + after_key,
         };
         authority.trusts_itself()?;
@@ -235,7 +274,8 @@ impl Authority {
     ) -> Result<Leaf, CertificateError> {
         let (certificate, key) = self.issue(names, purpose, now, life)?;
         let mut chain: Vec<CertificateDer<'static>> = vec![certificate.into()];
-        chain.extend(CertificateDer::pem_slice_iter(self.vouchers.as_bytes()).flatten());
+        let vouchers = CertificateDer::pem_slice_iter(self.vouchers.as_bytes()).flatten();
+        chain.extend(vouchers.take_while(|it| !has_expired(it, now)));
         // A joining server compares the CA's own certificate with a fingerprint. It comes last because OpenSSL follows
         // the first issuer that it finds, and a client with the previous CA needs the cross-certificate.
         chain.push(self.certificate.clone());
@@ -431,6 +471,24 @@ mod tests {
             assert_ne!(next, first);
             assert!(is_accepted(&authority, &next, at));
         }
+    }
+
+    #[test]
+    fn a_chain_has_only_the_cross_certificates_that_a_client_can_use() {
+        let mut authority = Authority::new("test").expect("is made");
+        for _ in 0..10 {
+            authority = authority.successor("test", true).expect("is made");
+        }
+        let authority = Authority::from_pem("test", &authority.to_pem()).expect("is whole");
+        let length = |at| {
+            authority
+                .leaf(&[], Purpose::Server, at, LIFE)
+                .expect("is issued")
+                .chain
+                .len()
+        };
+        assert_eq!(length(SystemTime::now()), VOUCHERS_MAX + 2);
+        assert_eq!(length(SystemTime::now() + VOUCHED_FOR + DAY), 2);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use crate::certificates::{Authority, CertificateError, Purpose};
 use crate::vault::Vault;
+use onward_statemachine::access::INVENTORY_FEATURE_LEVEL;
 use rustls::pki_types::DnsName;
 use std::fmt;
 use std::fs::{self, DirBuilder, File, OpenOptions};
@@ -83,10 +84,17 @@ impl Keys {
     ///
     /// # Errors
     /// If no certificate can be made.
-    pub fn successor(&self) -> Result<Keys, KeysError> {
-        let api = self.api.successor("API").map_err(KeysError::NotMade)?;
+    pub fn successor(&self, feature_level: u32) -> Result<Keys, KeysError> {
+        let keeps_name = feature_level >= INVENTORY_FEATURE_LEVEL;
+        let api = self
+            .api
+            .successor("API", keeps_name)
+            .map_err(KeysError::NotMade)?;
         // Agents that are offline during a rotation still recognize the servers afterwards.
-        let members = self.members.successor("members").map_err(KeysError::NotMade)?;
+        let members = self
+            .members
+            .successor("members", false)
+            .map_err(KeysError::NotMade)?;
         Ok(Keys {
             members: Arc::new(members),
             api: Arc::new(api),
@@ -363,7 +371,9 @@ mod tests {
 
     #[test]
     fn renewed_keys_keep_both_cross_certificates_as_text() {
-        let keys = Keys::new().and_then(|keys| keys.successor()).expect("are made");
+        let keys = Keys::new()
+            .and_then(|keys| keys.successor(INVENTORY_FEATURE_LEVEL))
+            .expect("are made");
         let received = Keys::from_text(&keys.to_text()).expect("is whole");
         assert_eq!(received.members.to_pem(), keys.members.to_pem());
         assert_eq!(received.api.to_pem(), keys.api.to_pem());

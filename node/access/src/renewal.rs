@@ -10,7 +10,7 @@ use crate::keys::{Keys, KeysError};
 use futures::future::join_all;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Members, NodeContext, Stream};
-use onward_statemachine::NodeId;
+use onward_statemachine::{NodeId, system};
 use serde::{Deserialize, Serialize};
 use std::io;
 use std::sync::Arc;
@@ -122,7 +122,10 @@ impl Renewal {
         known.sort_by_key(|standing| !standing.shows_next);
         match known.first().and_then(|standing| standing.next.as_ref()) {
             Some(text) => Keys::from_text(text),
-            None => self.ring.shown().successor(),
+            None => {
+                let gate = self.context.reader.read(|view| system::gate(view));
+                self.ring.shown().successor(gate.feature_level)
+            }
         }
     }
 

@@ -78,7 +78,7 @@ mod tests {
         assert_eq!(restored.fingerprint(), old.fingerprint());
         assert_ne!(restored.secret(), old.secret(), "the members' CA is new");
 
-        let next = old.successor().unwrap();
+        let next = old.successor(13).unwrap();
         ring.trust(&next).unwrap();
         ring.show().unwrap();
         assert_eq!(restore(&old_recovery).unwrap().fingerprint(), old.fingerprint());

@@ -257,7 +257,7 @@ mod tests {
     #[tokio::test]
     async fn clients_of_a_former_authority_accept_the_ones_after_it() {
         let first = Keys::new().expect("are made");
-        let last = first.successor().and_then(|second| second.successor());
+        let last = first.successor(12).and_then(|second| second.successor(13));
         let last = Keys::from_text(&last.expect("are made").to_text()).expect("are whole");
         let ring = KeyRing::fixed(last).expect("are whole");
         let api = ring

@@ -137,6 +137,11 @@ pub(super) async fn distrusted(server: &Url, error: &reqwest::Error) -> Option<S
              `--ca FILE` or ONWARD_CA, or save it with `onward login --ca-fingerprint SHA256`"
                 .to_owned(),
         ),
+        // The search for a path gives up if the trusted CA is from too many rotations ago.
+        rustls::Error::InvalidCertificate(CertificateError::Other(why)) => Some(format!(
+            "invalid server certificate: {why}; if the cluster's keys were rotated, save its new CA with \
+             `onward login --ca-fingerprint SHA256`"
+        )),
         rustls::Error::InvalidCertificate(why) => Some(format!("invalid server certificate: {why}")),
         rustls::Error::InvalidMessage(InvalidMessage::InvalidContentType) => {
             Some("the server does not use TLS; connect with `http://` instead".to_owned())
