@@ -167,7 +167,8 @@ async fn check_team(app: &App, name: &str, named: Option<&str>) -> Result<(), Pr
     match (found.await?.value, named) {
         (None, _) => Ok(()),
         (Some(_), Some(team)) => Err(SECRET_OF_TEAM.because(format!(
-            "secret `{name}` does not belong to team `{team}`; see `onward team get {team}`"
+            "secret `{name}` does not belong to team `{team}`; if the name was taken, the team's secret has a prefix: see \
+             `onward team get {team}`"
         ))),
         (Some(owner), None) => Err(SECRET_OF_TEAM.because(format!(
             "secret `{name}` belongs to team `{owner}`, whose apps can read it; choose another name, or pass `--team {owner}` \

@@ -311,8 +311,8 @@ async fn revoke_by_address(session: &mut Session<'_>, person: &str, yes: bool) -
     let done = session.client.person_revoke(person).await?;
     let Some(names) = descendant_names(&done.value) else {
         return Err(Failure::Refused(format!(
-            "no token or session belongs to {person}, so only sign-ins to apps with this address were ended; check the address \
-             against the owners in `onward credential list`"
+            "no token or session belongs to {person}, so only sign-ins to apps with this address were ended; unless you have \
+             already revoked this person, check the address against the owners in `onward credential list`"
         )));
     };
     session.output.done(&done, |done| {

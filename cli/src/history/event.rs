@@ -194,6 +194,11 @@ async fn list(session: &mut Session<'_>, arguments: List) -> Result {
     session
         .output
         .show(&whole, |whole| table(&whole.value.items, wide))?;
+    if let Some(actor) = filter.actor.as_ref().filter(|_| whole.value.items.is_empty()) {
+        session.output.message(&format!(
+            "no event of `{actor}` was found; check the name against the column ACTOR of `onward event list`"
+        ));
+    }
     if !whole.value.complete {
         let (way, from) = match whole.value.next_before {
             Some(before) => ("--before", before),
