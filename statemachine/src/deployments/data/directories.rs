@@ -357,7 +357,7 @@ impl Directories {
         }
     }
 
-    fn is_lost(&self, data: Option<&Data>) -> bool {
+    pub(super) fn is_lost(&self, data: Option<&Data>) -> bool {
         data.is_none_or(|data| data.waiting_since.is_some())
             || self.absence.is_some()
             || self.problem().is_some()

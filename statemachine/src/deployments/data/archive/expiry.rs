@@ -5,7 +5,7 @@ use super::super::wal::DAY_MS;
 use super::super::{
     Backups, Chain, Directories, DirectoryEvent, SAFEGUARDS_FEATURE_LEVEL, backups, directories,
 };
-use super::{Archive, ArchiveEvent, archive};
+use super::{Archive, ArchiveEvent, archive, is_behind_archive};
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Fault, Millis, Revision, View};
 use crate::deployments::addons::{self, Options};
@@ -89,8 +89,8 @@ fn shortened(row: &Directories, backups: &Backups) -> Option<Vec<Chain>> {
 
 /// A restore needs the WAL that it has planned with, and the backups of lost data may be all that is left of it.
 fn may_expire(view: &dyn View, app: &Name, row: &Directories, days: u32) -> Result<bool, Fault> {
-    let is_lost = super::default_time(view, app, row)?;
-    Ok(row.operation.is_none() && (days == 0 || is_lost.is_none()))
+    let is_lost = row.is_lost(super::super::get(view, app)?.as_ref()) || is_behind_archive(view, app)?;
+    Ok(row.operation.is_none() && (days == 0 || !is_lost))
 }
 
 /// When [`Expire`](super::ArchiveCommand::Expire) next has an effect.
