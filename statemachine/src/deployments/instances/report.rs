@@ -10,6 +10,7 @@ use super::{Event, batch, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
 use crate::deployments::apps::{Detection, Name};
 use crate::deployments::{builds, data, releases};
+use crate::log::system;
 
 /// The rollout of a report, if it is where the report says.
 pub(super) fn fenced(view: &dyn View, fence: &Fence) -> Result<Rollout, Stop<Refusal>> {
@@ -111,10 +112,17 @@ pub(super) fn advance(
     }
     match (rollout.step, progress) {
         (Step::Fetching, Progress::Fetched { commit, build }) => {
-            let built = builds::get(view, &app, *build)?.map(|row| row.inputs.commit);
+            let built = builds::get(view, &app, *build)?.map(|row| row.inputs);
             let known = rollout.commit.as_ref().is_none_or(|known| known == commit);
             // The build of an old release may be forgotten by now; its inputs are in the release.
-            if !known || built.is_some_and(|built| built != *commit) {
+            if !known || built.as_ref().is_some_and(|built| built.commit != *commit) {
+                return out_of_place();
+            }
+            // A late report may be about a deleted app of this name, whose rollouts had the same numbers.
+            if let (Kind::Deploy { spec: Some(spec), .. }, None) = (&rollout.kind, rollout.release)
+                && built.is_some_and(|built| built != spec.inputs(commit.clone()))
+                && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
+            {
                 return out_of_place();
             }
             Ok(Accepted::event(Event::Fetched {
