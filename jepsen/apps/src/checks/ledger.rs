@@ -245,17 +245,23 @@ impl State {
         }
     }
 
+    /// The apps that need a node for their data. A deleted app does not.
+    pub fn apps_at_home_on(&self, node: onward_statemachine::NodeId) -> Vec<Name> {
+        let exists = |app: &Name| {
+            self.read(|view| onward_statemachine::deployments::apps::get(view, app))
+                .is_some_and(|it| !it.deleting)
+        };
+        let homes = self.read(data::list).into_iter();
+        homes
+            .filter(|(app, data)| data.node == node && exists(app))
+            .map(|(app, _)| app)
+            .collect()
+    }
+
     /// A node has left the cluster, although the operator has not agreed to leave data on it.
     pub fn check_departure(&mut self, node: onward_statemachine::NodeId) {
-        let homes = self
-            .read(data::list)
-            .into_iter()
-            .filter(|(_, data)| data.node == node);
-        for (app, _) in homes {
-            let exists = self
-                .read(|view| onward_statemachine::deployments::apps::get(view, &app))
-                .is_some_and(|it| !it.deleting);
-            if exists && !self.ledger(&app).current.is_empty() {
+        for app in self.apps_at_home_on(node) {
+            if !self.ledger(&app).current.is_empty() {
                 self.violate(
                     Check::Effects,
                     Some(&app),

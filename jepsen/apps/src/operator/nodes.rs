@@ -55,7 +55,7 @@ pub(super) async fn remove(call: &Call, node: NodeId, leaves_data: bool) -> Done
     let path = if is_agent { "nodes" } else { "cluster/members" };
     let cluster = call.site.lock().cluster.id;
     // Data that arrives during the request is not noticed; see the known issues.
-    let has_data = call.site.read(data::list).iter().any(|(_, it)| it.node == node);
+    let has_data = !call.site.lock().apps_at_home_on(node).is_empty();
     let removed = call
         .api
         .delete(&format!("{path}/{node}?leave_data={leaves_data}"))
