@@ -1,6 +1,7 @@
 //! `/v1/operations`: work that continues after its request.
 
 use crate::convert::{ConvertFrom, time};
+use crate::deployments::addon_names;
 use crate::server::access::Kind as ObjectKind;
 use crate::server::answer::{Answer, Done, ReadResult, page};
 use crate::server::app::App;
@@ -182,6 +183,10 @@ fn described(view: &dyn View, id: Id, row: &operations::Operation) -> Result<Ope
         id: id.0,
         kind: kind_name(row.kind).to_owned(),
         subject: row.subject.to_string(),
+        addon: match &row.subject {
+            Subject::App(app) => addon_names::of(view, app)?,
+            _ => None,
+        },
         actor: row.actor.to_string(),
         state: state.to_owned(),
         step: None,
@@ -232,7 +237,7 @@ async fn list(app: App, Params(which): Params<WhichOperations>) -> Answer {
         let states = STATES.join(", ");
         return Err(QUERY_INVALID.because(format!("query parameter `state` must be one of {states}")));
     }
-    let wanted_app = which.app.map(|name| Name(app.stored_app(&name)));
+    let wanted_app = which.app.map(|name| app.stored_app_or_addon(&name));
     let (first, limit) = (
         CURSORS.number(which.page.cursor.as_deref())?.map(Id),
         which.page.limit,

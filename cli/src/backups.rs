@@ -94,7 +94,7 @@ impl Source {
         Some(Source {
             app: addon.app.clone(),
             addon: Some(addon.addon.clone()),
-            holder: addon.service_app.clone()?,
+            holder: addon.name.clone().or(addon.service_app.clone())?,
             has_data: true,
             is_group: false,
         })
@@ -117,10 +117,7 @@ async fn sources(session: &Session<'_>, app: Option<&str>) -> Result<Listed<Sour
             found => vec![found?.value],
         },
     };
-    let runs = |addon: &Addon, name: &String| {
-        addon.service_app.as_ref() == Some(name) || addon.members.iter().any(|member| member.name == *name)
-    };
-    apps.retain(|app| !addons.iter().any(|addon| runs(addon, &app.name)));
+    apps.retain(|app| !addons.iter().any(|addon| addons::is_part_of(addon, &app.name)));
     let apps = apps.into_iter().map(|app| Source {
         holder: app.name.clone(),
         // The group has the backups of its services.

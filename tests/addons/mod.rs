@@ -4,6 +4,7 @@ mod archive;
 mod backups;
 mod health;
 pub mod hooks;
+mod naming;
 mod options;
 pub mod postgres;
 mod recovery;

@@ -198,7 +198,7 @@ fn an_import_can_be_undone_after_later_backups() {
         &format!("app stop {} --yes", service_app(&cluster, "shop")),
     );
     let refusal = cluster.refusal(&["addon", "shell", "shop", "postgres"]);
-    assert!(refusal.contains("its service app is stopped"), "{refusal}");
+    assert!(refusal.contains("its server is stopped"), "{refusal}");
 }
 
 #[test]

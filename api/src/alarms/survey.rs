@@ -1,6 +1,7 @@
 //! Collects the alarms of the state and of all servers into one list with distinct IDs.
 
 use crate::access::endings;
+use crate::deployments::addon_names;
 use crate::server::alarm_access::kind_of;
 use crate::server::answer::ReadResult;
 use crate::server::app::App;
@@ -89,7 +90,8 @@ fn merge(view: &dyn View, count: Count<'_>, mut live: Option<Live>) -> Result<Ve
         found.extend(tokens.map(|alarm| (None, alarm.describe())));
     }
     let mut all = BTreeMap::new();
-    for (node, description) in found {
+    for (node, mut description) in found {
+        addon_names::reword_alarm(view, &mut description)?;
         let id = description.id();
         let alarm = Alarm {
             since: live

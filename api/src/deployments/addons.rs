@@ -1,6 +1,6 @@
 //! `/v1/addons` and `/v1/apps/{app}/addons`: the databases and other services of apps.
 
-use super::addon_members;
+use super::{addon_members, addon_names};
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
@@ -145,7 +145,7 @@ fn health(
     }
     // A new service app is not running either, until its first deploy.
     if app.as_ref().is_some_and(|app| !app.running) && serving.last_rollout.0 > 0 {
-        let reason = format!("its service app is stopped; run `onward app start {name}`");
+        let reason = format!("its server is stopped; run `onward app start {name}`");
         return Ok(("stopped", Some(reason)));
     }
     // The service app of an external server is only a client.
@@ -262,7 +262,12 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
     };
     let (health, health_reason) = match (row.state, service) {
         (State::Ready { .. }, Some(service)) => {
-            let (health, reason) = health(view, &id, service)?;
+            let (health, mut reason) = health(view, &id, service)?;
+            if let Some(reason) = &mut reason
+                && replication::group_of(view, &service.app)?.is_none()
+            {
+                *reason = addon_names::reword(view, &service.app, reason)?;
+            }
             (Some(health.to_owned()), reason)
         }
         (State::Creating, Some(service)) => (None, start_failure(view, &service.app)?),
@@ -283,7 +288,12 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         ),
         None => Default::default(),
     };
+    let name = match &service_app {
+        Some(app) => addon_names::of(view, &Name(app.clone()))?,
+        None => None,
+    };
     Ok(Addon {
+        name,
         options: configuration.applied.convert(),
         options_error: configuration.error,
         backed_up_at: backups.kept.last().map(|it| time(it.at)),

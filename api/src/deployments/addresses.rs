@@ -93,7 +93,7 @@ fn urls(
 
 /// The URL and the host name that an app will have. `declared` is its first host in a manifest.
 pub(crate) fn planned(app: &App, name: &str, declared: Option<&str>) -> [String; 2] {
-    let name = Name(app.stored_app(name));
+    let name = app.stored_app_or_addon(name);
     let domain = app.dependencies.apps.as_ref().and_then(|node| node.ingress().1);
     app.dependencies.reader.read(|view| {
         let stored = apps::get(view, &name)?.and_then(|row| Some(row.spec.routes.first()?.host.clone()));

@@ -59,7 +59,7 @@ endpoints! {
 }
 
 async fn list(app: App, Params(mut which): Params<Which>) -> Answer {
-    which.app = which.app.map(|name| app.stored_app(&name));
+    which.app = which.app.map(|name| app.stored_app_or_addon(&name).0);
     let status = app.dependencies.cluster.status();
     let own = app.dependencies.apps.iter().flat_map(|apps| apps.figures());
     let mut all = AllFigures {

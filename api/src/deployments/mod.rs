@@ -1,6 +1,7 @@
 //! Apps, from their source to their serving instances.
 
 pub(crate) mod addon_members;
+pub(crate) mod addon_names;
 pub(crate) mod addons;
 pub(crate) mod addresses;
 pub(crate) mod agents;

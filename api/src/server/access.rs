@@ -3,11 +3,11 @@
 use crate::server::app::{App, Dependencies};
 use crate::server::cut_off;
 use crate::server::members::MEMBER;
-use crate::server::names::stored_name;
+use crate::server::names::stored_subject;
 use crate::server::problem::{
     CERTIFICATE_FOREIGN, NOT_SIGNED_IN, PATH_INVALID, Problem, SESSION_ENDED, TOKEN_UNKNOWN,
 };
-use crate::server::request::{NamePrefix, Peer, actor_of};
+use crate::server::request::{Peer, Renamed, actor_of};
 use crate::server::sessions::{Claim, is_session};
 use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
@@ -212,7 +212,7 @@ impl Gate {
             request.extensions_mut().insert(session);
             return true;
         }
-        !self.app.dependencies.required.get()
+        !self.app.dependencies.required.get() && self.resolve_name(&Caller::Trusted, request).is_ok()
     }
 
     /// Authenticates and authorizes the caller; from then on the request is made in their name.
@@ -242,9 +242,7 @@ impl Gate {
                 Caller::Trusted
             }
         };
-        if matches!(caller, Caller::Token(_)) {
-            self.resolve_name(&caller, request)?;
-        }
+        self.resolve_name(&caller, request)?;
         let need = self.allow.need(self.template, request.uri().path());
         let session = self.app.session.of(caller, need);
         session.admit()?;
@@ -312,26 +310,36 @@ impl Gate {
         }
     }
 
-    /// Makes a request that names an object of the caller's team refer to its stored name.
+    /// Makes a request that names an add-on, or an object of the caller's team, refer to its stored name.
     fn resolve_name(&self, caller: &Caller, request: &mut Request) -> Result<(), Problem> {
         let Allow::Named(_, kind) = self.allow else {
             return Ok(());
         };
+        // A trusted caller has no team, and the name of an add-on has an encoded slash.
+        if !matches!(caller, Caller::Token(_)) && !request.uri().path().contains('%') {
+            return Ok(());
+        }
         let name = String::from_utf8(named(kind, self.template, request.uri().path()));
         let Some((kind, name)) = Owned::of(kind).zip(name.ok()) else {
             return Ok(());
         };
-        let stored = stored_name(&self.app.session.of(caller.clone(), None), kind, &name);
-        let Some(prefix) = stored.strip_suffix(&name).filter(|prefix| !prefix.is_empty()) else {
+        let stored = stored_subject(&self.app.session.of(caller.clone(), None), kind, &name);
+        if stored == name {
             return Ok(());
-        };
+        }
         let invalid = || PATH_INVALID.because(format!("invalid name `{stored}`"));
         let mut uri = request.uri().clone().into_parts();
         let mut path = uri.path_and_query.ok_or_else(invalid)?.to_string();
-        path.insert_str(name_offset(self.template), prefix);
+        let start = name_offset(self.template);
+        if let Some(prefix) = stored.strip_suffix(&name) {
+            path.insert_str(start, prefix);
+        } else {
+            let end = path[start..].find(['/', '?']).map_or(path.len(), |it| start + it);
+            path.replace_range(start..end, &stored);
+        }
         uri.path_and_query = Some(path.parse().map_err(|_| invalid())?);
         *request.uri_mut() = Uri::from_parts(uri).map_err(|_| invalid())?;
-        request.extensions_mut().insert(NamePrefix(prefix.to_owned()));
+        request.extensions_mut().insert(Renamed { given: name, stored });
         Ok(())
     }
 

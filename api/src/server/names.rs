@@ -1,5 +1,6 @@
 //! Replaces the names that a team's members use with the stored names (docs/design/teams.md).
 
+use crate::deployments::addon_names;
 use crate::server::app::App;
 use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
@@ -18,7 +19,23 @@ pub(crate) fn stored_name(session: &Session, kind: Owned, name: &str) -> String 
     found.unwrap_or_else(|_| name.to_owned())
 }
 
+/// As [`stored_name`]. An app may also be named as `APP/ADDON`.
+pub(crate) fn stored_subject(session: &Session, kind: Owned, name: &str) -> String {
+    if kind == Owned::App
+        && name.contains('/')
+        && let Ok(Some(service)) = session.look(|view| addon_names::service_app(view, name))
+    {
+        return service.0;
+    }
+    stored_name(session, kind, name)
+}
+
 impl App {
+    /// For a parameter that may name an add-on's service app.
+    pub(crate) fn stored_app_or_addon(&self, name: &str) -> Name {
+        Name(stored_subject(&self.session, Owned::App, name))
+    }
+
     pub(crate) fn stored_app(&self, name: &str) -> String {
         stored_name(&self.session, Owned::App, name)
     }

@@ -506,16 +506,19 @@ where
         let mut value = path
             .map_err(|rejection| PATH_INVALID.because(rejection.body_text()))?
             .0;
-        if let Some((name, NamePrefix(prefix))) = value.name().zip(parts.extensions.get()) {
-            name.insert_str(0, prefix);
+        if let Some((name, Renamed { given, stored })) = value.name().zip(parts.extensions.get()) {
+            *name = name.replacen(given, stored, 1);
         }
         Ok(Path(value))
     }
 }
 
-/// What the stored name of an object has in front of the name in the request's path.
+/// The name in the request's path, if the object is stored under another one.
 #[derive(Clone)]
-pub(crate) struct NamePrefix(pub String);
+pub(crate) struct Renamed {
+    pub given: String,
+    pub stored: String,
+}
 
 pub(crate) trait PathParts {
     /// The first part, if it is text.

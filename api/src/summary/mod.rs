@@ -8,6 +8,7 @@ mod servers;
 
 use crate::access::endings;
 use crate::access::exposure::is_reachable;
+use crate::deployments::addon_names;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, ReadResult};
 use crate::server::app::App;
@@ -146,6 +147,9 @@ pub(crate) async fn read(app: &App, mut fresh: Fresh) -> Result<ReadResult<Summa
             summary.left_out.push(left_out.to_owned());
         }
         alarms.retain(|alarm| redaction.shows_alarm(alarm));
+        app.dependencies.reader.read(|view| {
+            alarms.iter_mut().try_for_each(|it| addon_names::reword_alarm(view, it))
+        });
         summary.alarms = abridged(alarms);
         summary
     }))

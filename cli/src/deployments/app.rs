@@ -15,6 +15,8 @@ commands! {
     /// Commands on apps.
     Command by run {
         /// List apps
+        ///
+        /// The servers of add-ons are listed only with `-o wide`, and by `onward addon list`.
         #[command(visible_alias = "ls", after_help = examples!["app list", "app list -o wide"])]
         List(()) => list,
         /// Show an app
@@ -217,7 +219,20 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
     let apps = session
         .list(None, async |client, page| client.app_list(page).await)
         .await?;
-    session.output.show(&apps, |apps| tables::apps(&apps.items, now))
+    let mut shown = apps.items.clone();
+    // The list of apps is useful even if that of the add-ons is not available.
+    if !session.output.wide()
+        && let Ok(listed) = session.client.addon_list(None).await
+    {
+        shown.retain(|app| {
+            !listed
+                .value
+                .addons
+                .iter()
+                .any(|it| addons::is_part_of(it, &app.name))
+        });
+    }
+    session.output.show(&apps, |_| tables::apps(&shown, now))
 }
 
 /// An app, with what the log does not have of it.

@@ -48,7 +48,7 @@ pub(super) async fn download(session: &mut Session<'_>, arguments: Download) -> 
     if let Some(path) = path {
         return single_file::download(session, &app, number, &path, file.as_deref(), force).await;
     }
-    let path = file.unwrap_or_else(|| format!("{app}-backup-{number}.tar.gz").into());
+    let path = file.unwrap_or_else(|| format!("{}-backup-{number}.tar.gz", app.replace('/', "-")).into());
     may_write(&path, force)?;
     let mut download = session.client.app_backup_stream(&app, number, None).await?;
     get::save(session, &mut download, &path, private_temporary_for).await

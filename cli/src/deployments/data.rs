@@ -78,7 +78,7 @@ async fn list(session: &mut Session<'_>, Which { app }: Which) -> Result {
         for copy in &found.value.copies {
             let tone = match copy.state.as_str() {
                 "current" => Tone::Good,
-                "missing" | "empty" | "unexpected" => Tone::Bad,
+                "missing" | "empty" | "behind" | "unexpected" => Tone::Bad,
                 _ => Tone::Fair,
             };
             let state = match &copy.version {
@@ -122,6 +122,9 @@ async fn use_copy(session: &mut Session<'_>, Use { selection, dry_run }: Use) ->
         if found.state == "current" {
             return Err(Failure::Refused(format!("app `{app}` already uses this copy")));
         }
+        if found.state == "behind" {
+            return accept_older_data(session, &app, &copy, yes).await;
+        }
         let what = format!(
             "stop app {app} and replace its data with {} on node {}",
             printable(&found.path),
@@ -134,6 +137,21 @@ async fn use_copy(session: &mut Session<'_>, Use { selection, dry_run }: Use) ->
         .operation_begin(&app, DataRequest::UseCopy(&copy))
         .await?;
     backups::arrive(session, &app, &requested).await
+}
+
+/// No directory changes, so there is no operation to follow.
+async fn accept_older_data(session: &mut Session<'_>, app: &str, copy: &str, yes: bool) -> Result {
+    let what = format!("start {app} without the writes that are only in its archive");
+    session.output.confirm(&what, yes)?;
+    let done = session
+        .client
+        .operation_begin(app, DataRequest::UseCopy(copy))
+        .await?;
+    session.output.done(&done, |_| {
+        format!(
+            "{app}: the database may now start on its older data; see `onward addon list`. The archived writes stay recoverable"
+        )
+    })
 }
 
 /// Returns once the node has deleted the copy.

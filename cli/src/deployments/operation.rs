@@ -62,12 +62,17 @@ pub struct Cancel {
 
 /// The subject, with its kind unless it is an app.
 fn name(operation: &Operation) -> String {
-    printable(
-        operation
-            .subject
-            .strip_prefix("app/")
-            .unwrap_or(&operation.subject),
-    )
+    let app = operation
+        .addon
+        .as_deref()
+        .or(operation.subject.strip_prefix("app/"));
+    printable(app.unwrap_or(&operation.subject))
+}
+
+/// The subject with its kind.
+fn subject(operation: &Operation) -> String {
+    let addon = operation.addon.as_ref().map(|it| format!("addon/{it}"));
+    addon.unwrap_or_else(|| operation.subject.clone())
 }
 
 fn title(operation: &Operation) -> String {
@@ -157,7 +162,7 @@ async fn list(
             table.push(vec![
                 Cell::from(it.id),
                 Cell::from(&it.kind),
-                Cell::from(&it.subject),
+                Cell::from(subject(it)),
                 state(it),
                 Cell::from(age(it.began_at, now)),
                 Cell::maybe(duration(it)),
@@ -177,7 +182,7 @@ async fn get(session: &mut Session<'_>, Which { id }: Which) -> Result {
         Details::default()
             .field("operation", it.id)
             .field("kind", &it.kind)
-            .field("subject", &it.subject)
+            .field("subject", subject(it))
             .field("actor", &it.actor)
             .field("state", state(it))
             .field("step", Cell::maybe(step(it)))

@@ -108,3 +108,19 @@ fn mariadb_reports_a_wrong_password_and_a_hang() {
     addon.environment.insert("ADDON_PASSWORD", "0f".repeat(24));
     addon.expect_error("Access denied");
 }
+
+#[test]
+fn mariadb_lists_its_connections() {
+    let addon = Addon::managed(&MARIADB, "shop");
+    let query = "SELECT 'é\"\n', SLEEP(600)";
+    let _session =
+        Process::spawn(
+            addon
+                .command("shell")
+                .args(["--default-character-set=utf8mb4", "-e", query]),
+        );
+    eventually("the query is listed", || {
+        serde_json::from_slice::<serde_json::Value>(&addon.ok("activity", &[]))
+            .is_ok_and(|it| it["query"] == query && it["state"] == "active" && it["seconds"].is_u64())
+    });
+}

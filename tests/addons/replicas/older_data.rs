@@ -5,8 +5,9 @@ use crate::running::alarms;
 use std::path::PathBuf;
 
 fn directory(cluster: &Cluster, member: &Member) -> PathBuf {
-    let apps = cluster.node(member.node).dir.join("data-apps");
-    apps.join(&member.name).join("postgres")
+    let agent = cluster.agents.iter().find(|agent| agent.id == member.node);
+    let node = agent.map_or_else(|| &cluster.node(member.node).dir, |agent| &agent.dir);
+    node.join("data-apps").join(&member.name).join("postgres")
 }
 
 /// Takes a snapshot of every member, archives one more row, and reverts them all before their keys expire.
@@ -56,12 +57,10 @@ fn members_that_are_behind_their_archive_elect_no_primary_unasked() {
     assert_eq!(count(&cluster), "1");
 
     revert_all_members(&cluster);
-    let service = service_app(&cluster, "shop");
-    let copies = json(&cluster, &format!("app data list {service}"));
-    let mut copies = copies["copies"].as_array().into_iter().flatten();
-    let current = copies.find(|it| it["role"] == "current").expect("a current copy");
-    let current = current["copy"].as_str().expect("an ID");
-    told(&cluster, &format!("app data use {service} {current} --yes"));
+    let listed = json(&cluster, "app data list shop/postgres");
+    assert_eq!(listed["copies"][0]["state"], "behind");
+    let copy = listed["copies"][0]["copy"].as_str().expect("an ID");
+    told(&cluster, &format!("app data use shop/postgres {copy} --yes"));
     whole(&cluster);
     assert_eq!(count(&cluster), "1");
 }

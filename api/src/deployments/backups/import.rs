@@ -135,7 +135,7 @@ pub(super) async fn import(
 ) -> Answer {
     let target = Name(name.clone());
     let foreign = match (import.app, import.file) {
-        (Some(from), None) => of_app(&app, &Name(app.stored_app(&from)), import.backup).await?,
+        (Some(from), None) => of_app(&app, &app.stored_app_or_addon(&from), import.backup).await?,
         (None, Some(file)) => {
             let file = stored_name(&app.session, Owned::File, &file);
             of_file(&app, &file, import.by_command).await?
@@ -162,7 +162,7 @@ pub(super) async fn recover(
     Json(Recover { to, from, node }): Json<Recover>,
 ) -> Answer {
     let name = Name(name);
-    let source = from.map_or(name.clone(), |from| Name(app.stored_app(&from)));
+    let source = from.map_or(name.clone(), |from| app.stored_app_or_addon(&from));
     let target = plan::recovery_target(to);
     if source != name {
         may_read_data(&app, &source)?;

@@ -2,6 +2,7 @@
 
 use super::{alarms, plan};
 use crate::convert::time;
+use crate::deployments::addon_names;
 use crate::server::answer::Answer;
 use crate::server::app::App;
 use crate::server::endpoints::endpoints;
@@ -11,6 +12,7 @@ use crate::server::request::{Call, Fresh, Json, Params, Path};
 use crate::wire::app_data::{Copies, DataCopy, LoadDump};
 use crate::wire::operations::Receipt;
 use futures::future::join_all;
+use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::agents;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{
@@ -40,8 +42,19 @@ endpoints! {
     APP_DATA_ACKNOWLEDGE => acknowledge, Named(Write, App), writes, done;
 }
 
-fn state(row: &Directories, copy: &Directory) -> &'static str {
+/// The rows from which an app's copies are listed.
+struct Known {
+    data: Option<Data>,
+    row: Directories,
+    versions: data::Versions,
+    is_behind_archive: bool,
+    alarms: Vec<String>,
+}
+
+fn state(known: &Known, copy: &Directory) -> &'static str {
+    let row = &known.row;
     match (row.is_current(copy.id()), row.problem()) {
+        (true, None) if known.is_behind_archive => "behind",
         (true, None) => "current",
         (true, Some(DataProblem::Empty)) => "empty",
         _ if copy.order == Some(Order::Delete) => "deleting",
@@ -51,12 +64,10 @@ fn state(row: &Directories, copy: &Directory) -> &'static str {
     }
 }
 
-fn copies(
-    data: Option<Data>,
-    row: &Directories,
-    versions: &data::Versions,
-    measured: &BTreeMap<Uuid, Usage>,
-) -> Vec<DataCopy> {
+fn copies(known: &Known, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
+    let Known {
+        data, row, versions, ..
+    } = known;
     let mut copies = Vec::from_iter(row.copies.iter().map(|copy| {
         // An app may have written to the directory in place since its node reported it.
         let recorded = copy
@@ -68,7 +79,7 @@ fn copies(
         DataCopy {
             copy: copy.id().to_string(),
             generation: copy.observed.identity.generation,
-            state: state(row, copy).to_owned(),
+            state: state(known, copy).to_owned(),
             node: copy.node.0,
             path: copy.observed.path.clone(),
             size: usage.map(|usage| usage.bytes),
@@ -80,9 +91,14 @@ fn copies(
                 .map(time),
         }
     }));
-    copies.sort_by_key(|copy| (copy.state != "current", Reverse(copy.written_at)));
+    copies.sort_by_key(|copy| {
+        (
+            !["current", "behind"].contains(&&*copy.state),
+            Reverse(copy.written_at),
+        )
+    });
     let is_listed = row.current.is_some_and(|current| row.copy(current.id).is_some());
-    if let Some(data) = data.filter(|_| !is_listed) {
+    if let Some(data) = data.as_ref().filter(|_| !is_listed) {
         // Kubernetes and agents of earlier releases report no identity.
         let unlisted = DataCopy {
             copy: row.current.map(|it| it.id.to_string()).unwrap_or_default(),
@@ -94,7 +110,7 @@ fn copies(
             }
             .to_owned(),
             node: data.node.0,
-            path: data.path,
+            path: data.path.clone(),
             size: None,
             version: None,
             kept_by_upgrade: false,
@@ -114,29 +130,33 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         if let Some(data) = &data {
             alarms.extend(alarms::critical(view, &name, data, &row)?);
         }
-        let is_known = data.is_some() || !row.copies.is_empty() || apps::get(view, &name)?.is_some();
-        let versions = data::versions(view, &name)?;
-        Ok(is_known.then(|| {
-            (
-                data,
-                row,
-                versions,
-                Vec::from_iter(alarms.iter().map(ToString::to_string)),
-            )
+        if data.is_none() && row.copies.is_empty() && apps::get(view, &name)?.is_none() {
+            return Ok(None);
+        }
+        let text = |alarm: &AppAlarm| {
+            let mut alarm = alarm.describe();
+            addon_names::reword_alarm(view, &mut alarm).map(|()| alarm.text)
+        };
+        Ok(Some(Known {
+            data,
+            row,
+            versions: data::versions(view, &name)?,
+            is_behind_archive: data::is_behind_archive(view, &name)?,
+            alarms: alarms.iter().map(text).collect::<Result<_, _>>()?,
         }))
     });
     let found = found
         .await?
         .or_else(|| NOT_FOUND.because(format!("app `{name}` not found, and no node has data of it")))?;
-    let nodes = BTreeSet::from_iter(found.value.1.copies.iter().map(|copy| copy.node));
+    let nodes = BTreeSet::from_iter(found.value.row.copies.iter().map(|copy| copy.node));
     let mut measured = BTreeMap::new();
     if let Some(apps) = &app.dependencies.apps {
         let requests = nodes.into_iter().map(|node| apps.data_usage(node, name.clone()));
         measured.extend(join_all(requests).await.into_iter().flatten());
     }
-    let listed = found.map(|(data, row, versions, alarms)| Copies {
-        copies: copies(data, &row, &versions, &measured),
-        alarms,
+    let listed = found.map(|known| Copies {
+        copies: copies(&known, &measured),
+        alarms: known.alarms,
     });
     listed.answer()
 }

@@ -41,10 +41,7 @@ pub(super) fn is_replicated(addon: &Addon) -> bool {
 async fn addon_of(session: &Session<'_>, app: &str) -> Option<Addon> {
     let stored = session.client.app_get(app).await.ok()?.value.name;
     let addons = session.client.addon_list(None).await.ok()?.value.addons;
-    addons.into_iter().find(|addon| {
-        addon.service_app.as_ref() == Some(&stored)
-            || addon.members.iter().any(|member| member.name == stored)
-    })
+    addons.into_iter().find(|addon| super::is_part_of(addon, &stored))
 }
 
 pub(crate) async fn has_member(session: &Session<'_>, app: &str) -> bool {

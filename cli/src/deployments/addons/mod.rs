@@ -1,11 +1,13 @@
 //! `onward addon`: the databases and other services of apps.
 
+mod activity;
 mod dumps;
 mod lifecycle;
 mod members;
 mod options;
 mod password;
 mod restore;
+mod schedule;
 mod upgrade;
 
 pub(crate) use dumps::{create_from_dump, save_dump};
@@ -68,6 +70,9 @@ commands! {
             "addon shell shop postgres -- -c 'SELECT count(*) FROM orders'",
         ])]
         Shell(Shell) => shell,
+        /// List a database's connections and their queries, slowest first
+        #[command(after_help = examples!["addon activity shop postgres"])]
+        Activity(Target) => activity::activity,
         /// Write a dump of an add-on's data to a file or standard output
         #[command(after_help = examples!["addon export shop postgres shop.dump"])]
         Export(dumps::Export) => dumps::export,
@@ -83,6 +88,13 @@ commands! {
         /// List the backups of an add-on, newest first
         #[command(after_help = examples!["addon backups shop postgres"])]
         Backups(Target) => list_backups,
+        /// Show or change how often an add-on is backed up, and how many backups are retained
+        #[command(after_help = examples![
+            "addon schedule shop postgres",
+            "addon schedule shop postgres --every 6h --keep 8",
+            "addon schedule shop postgres --failover true",
+        ])]
+        Schedule(schedule::Schedule) => schedule::schedule,
         /// Test a backup by restoring it into a scratch server
         #[command(after_help = examples!["addon verify shop postgres", "addon verify shop postgres 12"])]
         Verify(Verify) => verify,
@@ -213,10 +225,10 @@ impl Target {
         })
     }
 
-    /// The app that runs the add-on's server and holds its backups.
+    /// A name of the app that runs the add-on's server and holds its backups.
     async fn service_app(&self, client: &Client) -> Result<String> {
         let addon = self.get(client).await?;
-        addon.service_app.clone().ok_or_else(|| {
+        addon.name.or(addon.service_app).ok_or_else(|| {
             Failure::Refused(if addon.state == AddonState::Ready {
                 format!("{self} does not support this command: Onward runs no server or client for it")
             } else {
@@ -298,6 +310,11 @@ fn refuse_if_stuck(target: &Target, addon: &Addon) -> Result {
 pub(super) async fn of_app(session: &Session<'_>, app: &str) -> Vec<Addon> {
     let listed = session.client.addon_list(Some(app)).await;
     listed.map(|listed| listed.value.addons).unwrap_or_default()
+}
+
+/// Whether an app is the server of an add-on, or one of its members.
+pub(crate) fn is_part_of(addon: &Addon, app: &str) -> bool {
+    addon.service_app.as_deref() == Some(app) || addon.members.iter().any(|member| member.name == app)
 }
 
 /// Why a replicated database is down. A repair that fails meanwhile is only a symptom.

@@ -75,9 +75,6 @@ pub(super) async fn restore(
         )));
     }
     let source = target.service_app(&session.client).await?;
-    session
-        .output
-        .step(&format!("{target} runs as app {}", printable(&source)));
     if into.is_none() && !options.undo {
         super::warn_of_members(session, &source).await;
     }

@@ -37,7 +37,7 @@ pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
                     site.timeline.note(Topic::Alarm, &message);
                     Instant::now() + REACTION
                 });
-            if Instant::now() >= *due && fix(site, &message, started.elapsed()).await? {
+            if Instant::now() >= *due && fix(site, alarm, started.elapsed()).await? {
                 working_since = Instant::now();
                 *due = working_since + RETRY;
             }
@@ -90,7 +90,8 @@ pub async fn repair(site: &Site<'_>) -> anyhow::Result<()> {
 }
 
 /// Returns whether the operator did anything.
-async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result<bool> {
+async fn fix(site: &Site<'_>, alarm: &Value, waited: Duration) -> anyhow::Result<bool> {
+    let message = text(&alarm["text"]);
     let suggests = |command: &str| message.contains(&format!("`onward {command}"));
     if suggests("recovery status") {
         return Ok(site.run("recovery cancel --all --yes").await.is_ok());
@@ -124,11 +125,14 @@ async fn fix(site: &Site<'_>, message: &str, waited: Duration) -> anyhow::Result
         }
         return Ok(true);
     }
-    let is_about = |app: &&App| message.contains(&format!("`{}`", app.holder()));
+    let is_about = |app: &&App| {
+        alarm["object"] == format!("app/{}", app.holder()) || message.contains(&format!("`{}`", app.holder()))
+    };
     let Some(app) = site.apps.iter().find(is_about) else {
         return Ok(false);
     };
-    let name = app.holder();
+    let name = Some(format!("{}/postgres", app.name)).filter(|it| message.contains(it));
+    let name = name.unwrap_or_else(|| app.holder());
     if let Some((_, rest)) = message.split_once("the app continues from backup ") {
         let number = rest.split(',').next().and_then(|number| number.parse().ok());
         backups::accept_loss_since(site, app, number).await?;
@@ -172,10 +176,8 @@ async fn use_latest_copy(
     is_hasty: bool,
 ) -> anyhow::Result<bool> {
     let line = format!("app data list {app}");
-    let Some(listed) = site
-        .try_query(site.any_server(), &format!("apps/{app}/data/copies"))
-        .await
-    else {
+    let path = format!("apps/{}/data/copies", app.replace('/', "%2F"));
+    let Some(listed) = site.try_query(site.any_server(), &path).await else {
         return Ok(false);
     };
     let mut nodes = Vec::new();

@@ -40,6 +40,9 @@ pub struct Addon {
     /// backups and runs client commands. Omitted until that app exists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service_app: Option<String>,
+    /// `APP/ADDON`, which the routes of apps accept in place of `service_app`. Omitted with that, and below feature level 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
     /// The name of the add-on's database and user. Omitted until a server has been chosen.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub database: Option<String>,

@@ -208,8 +208,8 @@ pub struct DataCopy {
     pub copy: String,
     /// Rises whenever other data replaces the app's data. 0 if unknown.
     pub generation: u64,
-    /// `current`, `superseded`, `unexpected`, `temporary` or `deleting`. The copy that should be current may also be `missing`
-    /// or `empty`.
+    /// `current`, `superseded`, `unexpected`, `temporary` or `deleting`. The copy that should be current may also be `missing`,
+    /// `empty`, or `behind` its WAL archive.
     pub state: String,
     /// The ID of the node that has the directory.
     pub node: u64,

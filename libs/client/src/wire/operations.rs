@@ -15,6 +15,9 @@ pub struct Operation {
     pub kind: String,
     /// The object that it works on: `app/NAME`, `node/ID`, `team/NAME` or `site`.
     pub subject: String,
+    /// `APP/ADDON`, if the subject is the service app of an add-on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addon: Option<String>,
     /// Who requested it.
     pub actor: String,
     /// `running`, `succeeded`, `failed`, `canceled` or `superseded`.
