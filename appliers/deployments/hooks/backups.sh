@@ -65,7 +65,8 @@ receive_backup() {
     is_physical "$work/dump" || return 0
     source_name=$(tar -xOf "$work/dump" "onward-physical-${state##*/}") || reject "the backup is truncated or corrupt"
     case $source_name in '' | *[!a-z0-9_]*) reject "the backup is corrupt" ;; esac
-    if ! start_scratch import "$source_name" || ! in_scratch dump >"$work/dump"; then
+    # As a backup, the scratch server's dump would be physical again.
+    if ! start_scratch import "$source_name" || ! ADDON_PURPOSE='' in_scratch dump >"$work/dump"; then
         reject "cannot convert the physical backup to a dump"
     fi
     stop_scratch
