@@ -220,7 +220,7 @@ async fn list(session: &mut Session<'_>, (): ()) -> Result {
         .list(None, async |client, page| client.app_list(page).await)
         .await?;
     let mut shown = apps.items.clone();
-    // The list of apps is useful even if that of the add-ons is not available.
+    // The list of apps is useful even if the add-ons cannot be listed.
     if !session.output.wide()
         && let Ok(listed) = session.client.addon_list(None).await
     {

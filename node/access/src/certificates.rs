@@ -107,7 +107,7 @@ fn has_expired(certificate: &[u8], now: SystemTime) -> bool {
         .is_ok_and(|(_, it)| it.validity().not_after.timestamp() < now.cast_signed())
 }
 
-/// The certificate parameters of an authority.
+/// The certificate parameters of a CA.
 fn description(name: &str) -> Result<CertificateParams, rcgen::Error> {
     let mut params = CertificateParams::new(Vec::<String>::new())?;
     params.distinguished_name.push(DnType::CommonName, name);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 /// How long one step lasts before the command prints a hint about the delay.
 const HINT_AFTER: Duration = Duration::from_secs(30);
 
-/// What is under way.
+/// The step in progress.
 pub(super) fn step(backups: &Backups) -> Option<String> {
     let Some(restoring) = &backups.restoring else {
         return backups.backing_up.then(|| "backup in progress".to_owned());
