@@ -1,32 +1,13 @@
 //! `APP/ADDON` stands for an add-on's service app, whose generated name users should not need.
 
-use onward_access::AuthorizedView;
 use onward_node::alarms::{Description, ObjectKind};
-use onward_statemachine::access::Kind;
 use onward_statemachine::deployments::addons::{self, Id, replication};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
-use onward_statemachine::teams::{self, Object, Owned};
 use onward_statemachine::{Fault, View, system};
 
 /// The alarms that a service app has on behalf of all members of its database.
 const ABOUT_DATABASE: [&str; 3] = ["backup", "recovery", "wal_gap"];
-
-/// The service app for `APP/ADDON`, if the caller may know of that add-on.
-pub(crate) fn service_app(view: &AuthorizedView<'_>, name: &str) -> Result<Option<Name>, Fault> {
-    let Some((app, kind)) = name.split_once('/') else {
-        return Ok(None);
-    };
-    let app = teams::resolve(view, view.grants(), None, &Object::new(Owned::App, app))?;
-    if !view.may_read(Kind::App, app.as_bytes()) {
-        return Ok(None);
-    }
-    let id = Id {
-        app: Name(app),
-        kind: kind.to_owned(),
-    };
-    Ok(addons::get(view, &id)?.and_then(|it| Some(it.service?.app)))
-}
 
 /// `APP/ADDON` for a service app, once all servers accept that name.
 pub(crate) fn of(view: &dyn View, app: &Name) -> Result<Option<String>, Fault> {

@@ -1,11 +1,12 @@
 //! Replaces the names that a team's members use with the stored names (docs/design/teams.md).
 
-use crate::deployments::addon_names;
 use crate::server::app::App;
 use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
 use onward_access::{AuthorizedView, Session};
 use onward_statemachine::Fault;
+use onward_statemachine::access::Kind;
+use onward_statemachine::deployments::addons::{self, Id};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::teams::{self, Object, Owned};
 use serde_json::Value;
@@ -23,11 +24,27 @@ pub(crate) fn stored_name(session: &Session, kind: Owned, name: &str) -> String 
 pub(crate) fn stored_subject(session: &Session, kind: Owned, name: &str) -> String {
     if kind == Owned::App
         && name.contains('/')
-        && let Ok(Some(service)) = session.look(|view| addon_names::service_app(view, name))
+        && let Ok(Some(service)) = session.look(|view| service_app(view, name))
     {
         return service.0;
     }
     stored_name(session, kind, name)
+}
+
+/// The service app for `APP/ADDON`, if the caller may know of that add-on.
+fn service_app(view: &AuthorizedView<'_>, name: &str) -> Result<Option<Name>, Fault> {
+    let Some((app, kind)) = name.split_once('/') else {
+        return Ok(None);
+    };
+    let app = teams::resolve(view, view.grants(), None, &Object::new(Owned::App, app))?;
+    if !view.may_read(Kind::App, app.as_bytes()) {
+        return Ok(None);
+    }
+    let id = Id {
+        app: Name(app),
+        kind: kind.to_owned(),
+    };
+    Ok(addons::get(view, &id)?.and_then(|it| Some(it.service?.app)))
 }
 
 impl App {

@@ -43,7 +43,7 @@ endpoints! {
 }
 
 /// The rows from which an app's copies are listed.
-struct Known {
+struct CopyRows {
     data: Option<Data>,
     row: Directories,
     versions: data::Versions,
@@ -51,10 +51,10 @@ struct Known {
     alarms: Vec<String>,
 }
 
-fn state(known: &Known, copy: &Directory) -> &'static str {
-    let row = &known.row;
+fn state(rows: &CopyRows, copy: &Directory) -> &'static str {
+    let row = &rows.row;
     match (row.is_current(copy.id()), row.problem()) {
-        (true, None) if known.is_behind_archive => "behind",
+        (true, None) if rows.is_behind_archive => "behind",
         (true, None) => "current",
         (true, Some(DataProblem::Empty)) => "empty",
         _ if copy.order == Some(Order::Delete) => "deleting",
@@ -64,10 +64,10 @@ fn state(known: &Known, copy: &Directory) -> &'static str {
     }
 }
 
-fn copies(known: &Known, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
-    let Known {
+fn copies(rows: &CopyRows, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
+    let CopyRows {
         data, row, versions, ..
-    } = known;
+    } = rows;
     let mut copies = Vec::from_iter(row.copies.iter().map(|copy| {
         // An app may have written to the directory in place since its node reported it.
         let recorded = copy
@@ -79,7 +79,7 @@ fn copies(known: &Known, measured: &BTreeMap<Uuid, Usage>) -> Vec<DataCopy> {
         DataCopy {
             copy: copy.id().to_string(),
             generation: copy.observed.identity.generation,
-            state: state(known, copy).to_owned(),
+            state: state(rows, copy).to_owned(),
             node: copy.node.0,
             path: copy.observed.path.clone(),
             size: usage.map(|usage| usage.bytes),
@@ -137,7 +137,7 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
             let mut alarm = alarm.describe();
             addon_names::reword_alarm(view, &mut alarm).map(|()| alarm.text)
         };
-        Ok(Some(Known {
+        Ok(Some(CopyRows {
             data,
             row,
             versions: data::versions(view, &name)?,
@@ -154,9 +154,9 @@ async fn list(app: App, Path(name): Path<String>, Params(read): Params<Read>) ->
         let requests = nodes.into_iter().map(|node| apps.data_usage(node, name.clone()));
         measured.extend(join_all(requests).await.into_iter().flatten());
     }
-    let listed = found.map(|known| Copies {
-        copies: copies(&known, &measured),
-        alarms: known.alarms,
+    let listed = found.map(|rows| Copies {
+        copies: copies(&rows, &measured),
+        alarms: rows.alarms,
     });
     listed.answer()
 }
