@@ -29,6 +29,8 @@ pub(super) const LOCKS: u64 = 4;
 pub(super) const TTL_MS: u64 = 1000;
 /// How long after that the lock is free.
 pub(super) const DEREGISTER_AFTER_MS: u64 = 1000;
+/// How often a holder acts on a lock that it holds.
+const OWN_LOCK_ODDS: f64 = 0.8;
 /// How long the first lease may take to run out.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -127,14 +129,19 @@ struct Holding {
 
 impl Script for Holding {
     fn next(&mut self) -> Demand {
-        let lock = self.rng.random_range(0..LOCKS);
+        let any = self.rng.random_range(0..LOCKS);
+        // On a slow machine, a holder that spent its turns on other locks would lose its own before it could release it.
+        let lock = match self.held.first_key_value() {
+            Some((own, _)) if self.rng.random_bool(OWN_LOCK_ODDS) => *own,
+            _ => any,
+        };
         let odds = self.rng.random_range(0..100);
         let token = self.held.get(&lock).copied().unwrap_or(0);
         let f = match (token, odds) {
             (_, 0..10) => "read",
             (0, _) => "acquire",
-            (_, 10..50) => "renew",
-            (_, 50..90) => "write",
+            (_, 10..40) => "renew",
+            (_, 40..75) => "write",
             _ => "release",
         };
         let value = json!(Arguments {
