@@ -125,6 +125,7 @@ pub(crate) fn routes() -> Routes {
         cluster::status::routes,
         cluster::upgrades::routes,
         document::routes,
+        deployments::addon_copies::routes,
         deployments::addon_members::routes,
         deployments::addons::routes,
         deployments::addresses::routes,

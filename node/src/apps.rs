@@ -3,10 +3,10 @@
 use crate::{BoxFuture, CallError, DiskReport, RunningCommand, Times};
 use bytes::Bytes;
 use http::{HeaderMap, Method, Response};
-use onward_statemachine::NodeId;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
 use onward_statemachine::deployments::instances::Active;
+use onward_statemachine::{Millis, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -55,6 +55,8 @@ pub trait Apps: Send + Sync + 'static {
     fn data_usage(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, Usage>>;
     /// Whether each of these directories is empty. Unlike their sizes, that is known quickly.
     fn data_directories(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, bool>>;
+    /// How far the PostgreSQL server in each of these directories has come.
+    fn wal_ends(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, WalEnd>>;
     /// The disk space of any node; `None` if the node does not respond.
     fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>>;
 
@@ -69,6 +71,16 @@ pub trait Apps: Send + Sync + 'static {
     /// Connects to a copy of an app, on whichever node: at this port of its container, or at the one that it serves on. The
     /// connection is the input and the output of the command.
     fn connect(&self, app: Name, port: Option<u16>) -> BoxFuture<'_, Result<RunningCommand, CallError>>;
+}
+
+/// The end of the write-ahead log in a data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WalEnd {
+    pub timeline: u32,
+    pub position: u64,
+    pub last_commit: Millis,
+    /// Otherwise the last few files have no commit, and `last_commit` is when the oldest of them was written.
+    pub is_exact: bool,
 }
 
 /// The metrics of managed databases that only the leader knows.

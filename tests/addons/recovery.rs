@@ -59,6 +59,30 @@ fn a_database_on_an_agent_is_recovered_to_a_time() {
         &format!("addon restore shop postgres --to {second} --yes"),
     );
     assert_eq!(orders(&cluster, "shop"), "{1,2}");
+
+    let (time, position) = (
+        now(&cluster),
+        sql(&cluster, "shop", "SELECT pg_current_wal_lsn()"),
+    );
+    sql(
+        &cluster,
+        "shop",
+        "INSERT INTO orders SELECT 3 FROM generate_series(1, 1000)",
+    );
+    let listed = json(&cluster, "addon copies shop postgres");
+    let [current, previous] = [0, 1].map(|index| &listed["copies"][index]);
+    let [end, last_commit] = ["position", "last_commit_at"].map(|it| current[it].as_str().expect("known"));
+    let check = format!(
+        "SELECT '{end}' BETWEEN '{position}'::pg_lsn + 50000 AND pg_current_wal_insert_lsn(),
+            '{last_commit}' BETWEEN '{time}'::timestamptz AND now()"
+    );
+    assert_eq!(sql(&cluster, "shop", &check), "t|t", "{listed}");
+    let copy = previous["copy"].as_str().expect("an ID");
+    told(
+        &cluster,
+        &format!("addon restore shop postgres --copy {copy} --yes"),
+    );
+    assert_eq!(orders(&cluster, "shop"), "{1}");
 }
 
 #[test]
@@ -68,7 +92,6 @@ fn a_database_is_recovered_into_another_app() {
     create_shop(&cluster);
     let time = now(&cluster);
     sql(&cluster, "shop", "INSERT INTO orders VALUES (2)");
-    told(&cluster, "addon add copy postgres");
     for (to, expected) in [(time.as_str(), "{1}"), ("latest", "{1,2}")] {
         told(
             &cluster,

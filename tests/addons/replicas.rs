@@ -17,10 +17,11 @@ use crate::support::{Cluster, ONWARD, eventually, eventually_within, signal};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-/// A failover takes half a minute, and a clone on a busy machine longer.
+/// A clone takes minutes on a busy machine.
 pub const PATIENCE: Duration = Duration::from_secs(300);
 /// The start of the metric families that only a replicated database has. The metrics reference lists them from here.
 pub const METRICS: [&str; 2] = [
@@ -125,6 +126,12 @@ fn machine(cluster: &Cluster, member: &Member) -> Vec<u32> {
     pids
 }
 
+fn directory(cluster: &Cluster, member: &Member) -> PathBuf {
+    let agent = cluster.agents.iter().find(|agent| agent.id == member.node);
+    let node = agent.map_or_else(|| &cluster.node(member.node).dir, |agent| &agent.dir);
+    node.join("data-apps").join(&member.name).join("postgres")
+}
+
 fn send(pids: &[u32], what: Signal) {
     pids.iter().for_each(|pid| signal(*pid, what));
 }
@@ -144,6 +151,17 @@ fn now(cluster: &Cluster) -> String {
 
 fn count(cluster: &Cluster) -> String {
     sql(cluster, "shop", "SELECT count(*) FROM orders")
+}
+
+/// The ID of a member's directory.
+fn copy_of(cluster: &Cluster, member: &Member) -> String {
+    let listed = json(cluster, "addon copies shop postgres");
+    let mut copies = listed["copies"].as_array().into_iter().flatten();
+    let found = copies.find(|it| it["member"] == member.name && it["role"] != "superseded");
+    found
+        .and_then(|it| it["copy"].as_str())
+        .expect("a copy")
+        .to_owned()
 }
 
 fn archive_latest_writes(cluster: &Cluster, primary: &Member) {
@@ -186,6 +204,10 @@ fn a_database_gets_replicas_and_hands_over_before_a_drain() {
         let text = text.replace(&members[0].name, "SERVICE");
         METRICS.iter().all(|family| text.contains(family))
     });
+
+    let copy = copy_of(&cluster, &members[1]);
+    let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "--copy", &copy, "--yes"]);
+    assert!(refusal.contains("a running database uses it"), "{refusal}");
 
     // Without the group's password, neither its keys nor Patroni respond.
     let request = |url: &str| {
@@ -264,7 +286,7 @@ fn replicas_are_refused_without_nodes_or_patroni() {
         .env("PATH", "/usr/bin:/bin")
         .output();
     let errors = String::from_utf8(hook.expect("it runs").stderr).expect("text");
-    assert!(errors.contains("pip install 'patroni"), "{errors}");
+    assert!(errors.contains("onward addon install-patroni"), "{errors}");
 }
 
 #[test]

@@ -49,15 +49,16 @@ async fn promote(
     app.propose(call, command).await?.answer()
 }
 
-fn role(group: &Group, member: &Name) -> &'static str {
-    match group.state(member) {
+pub(super) fn role(view: &dyn View, group: &Group, member: &Name) -> Result<&'static str, Fault> {
+    Ok(match group.state(member) {
+        _ if replication::is_empty(view, group, member)? => "empty",
         Some(MemberState::Primary) if group.leader() == Some(member) => "primary",
         Some(MemberState::Streaming) if group.is_in_sync(member) => "synchronous",
         Some(MemberState::Streaming) => "standby",
         Some(MemberState::Primary | MemberState::Detached) => "detached",
         Some(MemberState::Starting) => "starting",
         None => "unknown",
-    }
+    })
 }
 
 pub(super) fn members(view: &dyn View, id: &Id) -> Result<Vec<AddonMember>, Fault> {
@@ -67,7 +68,9 @@ pub(super) fn members(view: &dyn View, id: &Id) -> Result<Vec<AddonMember>, Faul
         Ok(AddonMember {
             name: name.0.clone(),
             node: data::get(view, name)?.map(|data| data.node.0),
-            role: group.map_or("retired", |group| role(group, name)).to_owned(),
+            role: group
+                .map_or(Ok("retired"), |group| role(view, group, name))?
+                .to_owned(),
             lag_bytes: None,
             size_bytes: None,
         })

@@ -292,8 +292,15 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         Some(app) => addon_names::of(view, &Name(app.clone()))?,
         None => None,
     };
+    let acting_member = match service {
+        Some(service) => {
+            Some(replication::acting_member(view, &service.app)?).filter(|it| *it != service.app)
+        }
+        None => None,
+    };
     Ok(Addon {
         name,
+        acting_member: acting_member.map(|it| it.0),
         options: configuration.applied.convert(),
         options_error: configuration.error,
         backed_up_at: backups.kept.last().map(|it| time(it.at)),

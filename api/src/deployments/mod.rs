@@ -1,5 +1,6 @@
 //! Apps, from their source to their serving instances.
 
+pub(crate) mod addon_copies;
 pub(crate) mod addon_members;
 pub(crate) mod addon_names;
 pub(crate) mod addons;

@@ -65,7 +65,11 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     let (data, directories) = (data::get(view, app)?, data::directories(view, app)?);
     // A replicated database has its own alarm, and does not depend on this directory.
     let is_spare = addons::replication::working_group(view, app)?.is_some_and(|(_, group)| group.is_led());
-    if let Some(data) = data.as_ref().filter(|_| !is_spare) {
+    let awaits_clone = data_alarms::awaits_clone(view, app)?;
+    if let Some(data) = &data
+        && !is_spare
+        && !awaits_clone
+    {
         entry.alarms = data_alarms::critical(view, app, data, &directories)?;
     }
     entry
@@ -123,6 +127,7 @@ fn read(view: &dyn View, rules: &Rules<'_>, app: &Name, row: Option<&App>) -> Re
     // An app that waits for its data already has an alarm for that.
     if let Some(condition) = &entry.condition
         && data.is_none_or(|data| data.waiting_since.is_none())
+        && !awaits_clone
     {
         entry.alarms.extend(condition::alarm(app, condition));
     }

@@ -70,7 +70,7 @@ unlogged_columns() {
 
 copy_data() {
     columns=$(unlogged_columns)
-    pg_basebackup --no-password --pgdata="$1" --format=tar --compress=1 --checkpoint=fast --no-sync
+    PGOPTIONS="$PGOPTIONS -c wal_sender_timeout=60s" pg_basebackup --no-password --pgdata="$1" --format=tar --compress=1 --checkpoint=fast --no-sync
     if archives && [ -d "$DATA_DIR/backup" ]; then
         echo >"$DATA_DIR/backup/consistent"
         flush >/dev/null
@@ -101,7 +101,7 @@ finish_restore() {
     rm "$state/unlogged.dump"
 }
 
-# Creates complete data in $2, which is $state/data.new. The backup may be that of another add-on.
+# Creates complete data in $2, which is $state/data.new. The backup may be that of another add-on, or a copy of a standby.
 extract_data() (
     cd "$state" || exit
     create_admin_password
@@ -111,7 +111,7 @@ extract_data() (
     {
         echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';"
         [ "$source_name" = "$ADDON_NAME" ] || for kind in DATABASE ROLE; do echo "ALTER $kind \"$source_name\" RENAME TO \"$ADDON_NAME\";"; done
-    } | standalone data.new || fail "$(tail -n 5 restore.log)"
+    } | standalone data.new -c restore_command=false || fail "$(tail -n 5 restore.log)"
     rm -f replayed restore.log
 )
 

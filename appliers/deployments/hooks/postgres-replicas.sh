@@ -7,8 +7,7 @@
 is_member() { [ -n "${ADDON_GROUP:-}" ]; }
 
 check_replicas() {
-    install="python3 -m venv /opt/patroni && /opt/patroni/bin/pip install 'patroni[etcd,psycopg2-binary]>=4.1'"
-    install="install it on every node, or in the add-on's image: $install && ln -sf /opt/patroni/bin/patroni /usr/local/bin"
+    install="run \`sudo onward addon install-patroni\` on every node, or for a container, see the log of the image's build"
     has openssl || fail "replicas require openssl, which is not installed; install the package openssl"
     found=$(patroni --version 2>/dev/null | awk '{ print $2 }')
     [ -n "$found" ] || fail "replicas require Patroni 4.1 or later, which is not installed; $install"
@@ -54,25 +53,16 @@ leave_group() {
     [ -e group ] || return 0
     echo "ALTER ROLE postgres PASSWORD '$(cat admin-password)';" |
         standalone data -c restore_command=false -c recovery_target_timeline=latest || fail "$(tail -n 5 restore.log)"
-    rm -f group restore.log accept.signal
+    rm -f group restore.log
 }
 
 unverified_group() {
     fail "after the restore of the cluster, this directory may lack commits that a former member of the replicated database has; \
-keep the members' directories, and follow \"After a restore of the cluster\" in the replication guide"
-}
-
-# Only someone who has compared the members can accept the data. A file that was left behind must not decide a later recovery.
-is_accepted() { [ -n "$(find "$state/accept.signal" -mtime -1 2>/dev/null)" ]; }
-
-check_accepted() {
-    is_accepted || fail "the members have not elected a primary since the restore of the cluster; join the nodes of the other \
-members, or if they are lost, follow \"After a restore of the cluster\" in the replication guide"
+compare the copies with \`onward addon copies\`, and choose one with \`onward addon restore --copy\`"
 }
 
 # A group is named after the revision at which it was formed.
 check_group_is_verified() {
-    if is_accepted; then return 0; fi
     formed=$(grep -x '[0-9][0-9]*' group 2>/dev/null) || return 0
     for range in ${ADDON_UNVERIFIED_GROUPS:-}; do
         if [ "$formed" -gt "${range%-*}" ] && [ "$formed" -lt "${range#*-}" ]; then unverified_group; fi
@@ -119,6 +109,7 @@ create_member_certificate() (
         sign member -cert ca.pem -out member.pem
 )
 
+# Commits wait for a failed standby until `wal_sender_timeout`. Clones and backups set a longer one for their own connections.
 patroni_config() {
     directory=$(pwd | sed "s/'/''/g")
     # In a container, the port is the container's own. Otherwise it is free on every address.
@@ -158,7 +149,7 @@ postgresql:
     unix_socket_directories: ''
     ssl: 'on'
     authentication_timeout: 15
-    wal_sender_timeout: 10s
+    wal_sender_timeout: 3s
     wal_receiver_timeout: 10s
     wal_retrieve_retry_interval: 500ms
     max_slot_wal_keep_size: 4GB
@@ -190,7 +181,7 @@ serve_member() {
     cat >patroni/clone <<'SCRIPT'
 for argument; do case $argument in --connstring=*) source=${argument#*=} ;; esac; done
 rm -rf data.new
-pg_basebackup --no-password --dbname="$source" --pgdata=data.new --checkpoint=fast && mv -T data.new data
+PGOPTIONS='-c wal_sender_timeout=60s' pg_basebackup --no-password --dbname="$source" --pgdata=data.new --checkpoint=fast && mv -T data.new data
 SCRIPT
     chown -R "$(stat -c %u:%g .)" patroni
 

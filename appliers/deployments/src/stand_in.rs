@@ -25,11 +25,13 @@ impl StandIn {
         let Some(primary) = group.leader().filter(|_| group.is_led()) else {
             return Ok(None);
         };
-        // A move and an import save the service app's own directory.
+        // A move saves the service app's own directory, and an import runs there unless the service app is absent.
+        let row = data::directories(view, service)?;
+        let is_loading_elsewhere = row.load().is_some() && replication::is_absent(view, service)?;
         if runs(service)?
             || !runs(primary)?
             || data::get(view, service)?.is_none()
-            || data::directories(view, service)?.operation.is_some()
+            || (row.operation.is_some() && !is_loading_elsewhere)
             || system::gate(view)?.feature_level < data::SAFEGUARDS_FEATURE_LEVEL
         {
             return Ok(None);

@@ -105,12 +105,16 @@ pub(crate) struct Membership {
     pub(crate) group: addons::replication::Group,
     /// The node of each member that has data.
     pub(crate) homes: BTreeMap<Name, NodeId>,
+    /// The members that have no data, and no primary to clone.
+    pub(crate) empty: Vec<Name>,
     /// The nodes that the other members have, or are getting.
     pub(crate) taken: BTreeSet<NodeId>,
     /// Whether an earlier member needs a node too. Two that are placed in the same pass could get the same one.
     pub(crate) must_wait: bool,
     /// Whether this is the service app, and the primary takes its backups.
     pub(crate) has_stand_in: bool,
+    /// Whether that primary also runs its other hooks.
+    pub(crate) has_acting_primary: bool,
     /// Set for that primary.
     pub(crate) stands_in: Option<StandIn>,
 }
@@ -121,7 +125,11 @@ impl Membership {
             return Ok(None);
         };
         let mut homes = BTreeMap::new();
+        let mut empty = Vec::new();
         for member in &group.members {
+            if addons::replication::is_empty(view, &group, member)? {
+                empty.push(member.clone());
+            }
             homes.extend(data::get(view, member)?.map(|data| (member.clone(), data.node)));
         }
         let mut must_wait = false;
@@ -133,10 +141,12 @@ impl Membership {
         let stand_in = StandIn::read(view, &group)?;
         Ok(Some(Box::new(Membership {
             has_stand_in: stand_in.is_some() && app == group.service(),
+            has_acting_primary: stand_in.is_some() && addons::replication::acting_member(view, app)? != *app,
             stands_in: stand_in.filter(|it| it.member == *app),
             id,
             group,
             homes,
+            empty,
             taken,
             must_wait,
         })))
@@ -227,6 +237,10 @@ impl App {
 
     pub(crate) fn has_stand_in(&self) -> bool {
         self.member.as_ref().is_some_and(|it| it.has_stand_in)
+    }
+
+    pub(crate) fn has_acting_primary(&self) -> bool {
+        self.member.as_ref().is_some_and(|it| it.has_acting_primary)
     }
 
     /// The service app's backup that this member is to take. A request for its own directory comes first.

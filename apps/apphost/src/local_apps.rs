@@ -2,7 +2,7 @@
 
 use onward_node::{
     Address, AppFigures, Apps, BoxFuture, CallError, CommandEvent, DiskReport, Input, Live, RunningCommand,
-    Stream,
+    Stream, WalEnd,
 };
 use onward_runner::{DataUsage, Runner};
 use onward_runner_host::pipe::{Ends, pipe};
@@ -71,6 +71,10 @@ impl Apps for LocalApps {
 
     fn data_directories(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, bool>> {
         Box::pin(self.data_usage.directories(node, app))
+    }
+
+    fn wal_ends(&self, node: NodeId, app: Name) -> BoxFuture<'_, BTreeMap<Uuid, WalEnd>> {
+        Box::pin(self.data_usage.wal_ends(node, app))
     }
 
     fn disks(&self, node: NodeId) -> BoxFuture<'_, Option<DiskReport>> {

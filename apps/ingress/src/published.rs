@@ -106,7 +106,7 @@ impl Published {
     /// Listens on the ports of apps, for as long as it is polled.
     pub fn run(self, task: Task) -> BoxFuture<'static, ()> {
         Box::pin(async move {
-            tokio::join!(self.follow(task), self.reach.watch_sessions());
+            tokio::join!(self.follow(task), self.reach.watch_databases());
         })
     }
 

@@ -3,16 +3,17 @@
 //!
 //! The node that connects names the instance in one line, `APP/RELEASE/ORDINAL`, with `/PORT` after it for another port of its
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
-//! and closes it where that fails.
+//! and closes it where that fails. The line ends with [`AS_PRIMARY`] if the instance must be the primary of a database.
 
-use crate::databases::{self, PATRONI_SERVICE, Session, Sessions};
+use crate::databases::lease::Leases;
+use crate::databases::{self, Gate, PATRONI_SERVICE, STORE_SERVICE, Session, Sessions};
 use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
 use bytes::Bytes;
 use http::{Request, Response};
 use onward_node::{Members, SiteResponses, Stream};
 use onward_statemachine::NodeId;
-use onward_statemachine::deployments::addons::replication::{Port, Via};
+use onward_statemachine::deployments::addons::replication::{Port, Via, is_port_name};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::{Active, Ordinal};
 use onward_statemachine::deployments::releases;
@@ -31,6 +32,8 @@ const SERVICE: &str = "apps";
 pub const CONNECT: Duration = Duration::from_secs(2);
 /// The longest line that names an instance: the name of an app and two numbers.
 const LINE_BYTES_MAX: u64 = 128;
+/// Earlier releases ignore white space at the end of the line.
+const AS_PRIMARY: &str = "\t\n";
 const CONNECTED: u8 = 1;
 /// How long a connection waits for any instance to accept it, and between two tries.
 const RETRY: Duration = Duration::from_secs(5);
@@ -44,6 +47,7 @@ pub struct Reach {
     routes: Arc<dyn Routes>,
     under_way: Arc<UnderWay>,
     sessions: Arc<Sessions>,
+    leases: Arc<Leases>,
     sites: Option<Arc<dyn SiteResponses>>,
     pub meter: Arc<Meter>,
 }
@@ -63,10 +67,14 @@ pub struct ConnectionGuard {
 impl ConnectionGuard {
     /// Resolves if the connection is to a database member that has lost the role for which it was chosen.
     pub async fn withdrawn(&self) {
-        match &self.session {
-            Some(session) => session.withdrawn().await,
-            None => std::future::pending().await,
-        }
+        withdrawn(self.session.as_deref()).await;
+    }
+}
+
+async fn withdrawn(session: Option<&Session>) {
+    match session {
+        Some(session) => session.withdrawn().await,
+        None => std::future::pending().await,
     }
 }
 
@@ -103,14 +111,15 @@ impl Reach {
     /// Also starts serving the other nodes' connections.
     pub fn new(node: NodeId, members: Arc<dyn Members>, routes: Arc<dyn Routes>) -> Self {
         let under_way = Arc::<UnderWay>::default();
+        let leases = Leases::new(node, Arc::clone(&members));
         for service in [SERVICE, PATRONI_SERVICE] {
-            let (here, counts) = (Arc::clone(&routes), Arc::clone(&under_way));
+            let shared = (Arc::clone(&routes), Arc::clone(&under_way), Arc::clone(&leases));
             members.serve(
                 service,
                 Arc::new(move |stream| {
-                    let (routes, counts) = (Arc::clone(&here), Arc::clone(&counts));
+                    let (routes, counts, leases) = shared.clone();
                     Box::pin(async move {
-                        if let Err(error) = pass(stream, service, &*routes, &counts).await {
+                        if let Err(error) = pass(stream, service, &*routes, &counts, leases).await {
                             tracing::debug!(%error, "connection from another node to a replica closed with an error");
                         }
                     })
@@ -123,6 +132,7 @@ impl Reach {
             routes,
             under_way,
             sessions: Arc::default(),
+            leases,
             sites: None,
             meter: Arc::default(),
         }
@@ -171,15 +181,16 @@ impl Reach {
         Arc::clone(&self.routes)
     }
 
-    /// Ends the connections to former database primaries, for as long as it is polled.
-    pub(crate) async fn watch_sessions(&self) {
-        self.sessions.watch(&*self.routes).await;
+    /// Renews the leases of database primaries, and ends the connections to former ones, for as long as it is polled.
+    pub(crate) async fn watch_databases(&self) {
+        let leases = Arc::clone(&self.leases).run(self.routes());
+        tokio::join!(self.sessions.watch(&*self.routes), leases);
     }
 
     pub(crate) async fn connect_to_store(&self) -> io::Result<Stream> {
         within(
             CONNECT,
-            databases::connect_to_store(&self.members, self.routes.servers()),
+            databases::connect_to_leader(&self.members, self.routes.servers(), STORE_SERVICE),
         )
         .await
     }
@@ -226,10 +237,22 @@ impl Reach {
             copies.rotate_left(first);
             let mut failure = io::Error::other("no replica is available");
             for active in &copies {
-                match self.connect_to(app, active, port).await {
+                let member = Via::of(active);
+                // Before a standby takes over, Patroni waits for this request to fail.
+                if Port::Patroni.has_name(app)
+                    && member.as_ref().is_some_and(|it| self.leases.is_silent(&it.0))
+                {
+                    return Err(io::Error::other("the primary's node is unreachable"));
+                }
+                let session = member.map(|_| self.sessions.add(app, active));
+                let connected = tokio::select! {
+                    connected = self.connect_to(app, active, port) => connected,
+                    () = withdrawn(session.as_deref()) => Err(io::Error::other("the database has another primary")),
+                };
+                match connected {
                     Ok(instance) => {
                         let mut guard = self.under_way.count(app, active.ordinal, busy);
-                        guard.session = Via::of(active).map(|_| self.sessions.add(app, active));
+                        guard.session = session;
                         return Ok((instance, guard));
                     }
                     Err(error) => failure = error,
@@ -258,6 +281,7 @@ impl Reach {
     async fn connect_to(&self, route: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
         let member = Via::of(active);
         let app = member.as_ref().map_or(route, |Via(member)| member);
+        let is_primary = member.is_some() && !is_port_name(route);
         let service = if Port::Patroni.has_name(route) {
             PATRONI_SERVICE
         } else {
@@ -266,7 +290,15 @@ impl Reach {
         if active.node == self.node
             && let Some(endpoint) = self.routes.local_instance(app, active.release, active.ordinal)
         {
-            return Ok(Box::new(dial_instance(&endpoint, service, port).await?));
+            let instance = dial_instance(&endpoint, service, port).await?;
+            if is_primary {
+                return Ok(Box::new(Gate::new(
+                    instance,
+                    Arc::clone(&self.leases),
+                    app.clone(),
+                )));
+            }
+            return Ok(Box::new(instance));
         }
         if active.node == self.node || !self.routes.connects_through_nodes() || self.is_direct(app, active) {
             return Ok(Box::new(dial(&active.address, active.port).await?));
@@ -274,7 +306,8 @@ impl Reach {
         let connecting = async {
             let mut stream = self.members.connect(active.node, service).await?;
             let port = port.map(|port| format!("/{port}")).unwrap_or_default();
-            let line = format!("{app}/{}/{}{port}\n", active.release, active.ordinal);
+            let end = if is_primary { AS_PRIMARY } else { "\n" };
+            let line = format!("{app}/{}/{}{port}{end}", active.release, active.ordinal);
             stream.write_all(line.as_bytes()).await?;
             stream.flush().await?;
             match stream.read_u8().await {
@@ -319,6 +352,7 @@ async fn pass(
     service: &str,
     routes: &dyn Routes,
     under_way: &Arc<UnderWay>,
+    leases: Arc<Leases>,
 ) -> io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut line = String::new();
@@ -326,9 +360,9 @@ async fn pass(
     within(CONNECT, naming).await?;
     let found = named(line.trim_end()).and_then(|(app, release, ordinal, port)| {
         let endpoint = routes.local_instance(&app, release, ordinal)?;
-        Some((endpoint, port, under_way.count(&app, ordinal, None)))
+        Some((endpoint, port, under_way.count(&app, ordinal, None), app))
     });
-    let (endpoint, port, _counted) = found.ok_or_else(|| {
+    let (endpoint, port, _counted, app) = found.ok_or_else(|| {
         io::Error::other(format!(
             "instance `{}` is not running on this node",
             line.trim_end()
@@ -337,7 +371,11 @@ async fn pass(
     let mut instance = dial_instance(&endpoint, service, port).await?;
     stream.write_all(&[CONNECTED]).await?;
     stream.flush().await?;
-    tokio::io::copy_bidirectional(&mut stream, &mut instance).await?;
+    if line.ends_with(AS_PRIMARY) {
+        tokio::io::copy_bidirectional(&mut stream, &mut Gate::new(instance, leases, app)).await?;
+    } else {
+        tokio::io::copy_bidirectional(&mut stream, &mut instance).await?;
+    }
     Ok(())
 }
 

@@ -91,6 +91,9 @@ impl Routing {
         for name in changes.removed(apps) {
             self.replace(&name, Vec::new());
         }
+        // Whether a primary needs a lease depends on the versions of its members' agents.
+        let stores = self.apps.keys().filter(|_| changes.has_nodes);
+        let databases = Vec::from_iter(stores.filter_map(|name| Port::Store.owner(name)));
         for (name, row) in changes.apps {
             self.read_app(view, &name, &row)?;
         }
@@ -99,7 +102,7 @@ impl Routing {
             .apps
             .iter()
             .filter(|(_, app)| app.availability.is_dormant() && !app.released.is_subset(&app.declared));
-        for name in Vec::from_iter(stale.map(|(name, _)| name.clone())) {
+        for name in Vec::from_iter(stale.map(|(name, _)| name.clone()).chain(databases)) {
             if let Some(row) = apps::get(view, &name)? {
                 self.read_app(view, &name, &row)?;
             }

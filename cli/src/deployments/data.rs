@@ -9,7 +9,7 @@ use onward_api_client::wire::{Nothing, Stamped};
 use std::time::{Duration, Instant};
 
 /// How much of an ID the table shows.
-const ID_CHARS: usize = 8;
+pub(super) const ID_CHARS: usize = 8;
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
 /// How long `delete` waits for the node by default.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(30);

@@ -45,6 +45,9 @@ struct Options {
     /// The operations and faults of each seed
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u16).range(5..=2000))]
     steps: u16,
+    /// Skip the seeds that lack one of these actions
+    #[arg(long, value_delimiter = ',', value_name = "ACTION")]
+    with: Vec<String>,
     /// Run the steps in this file instead
     #[arg(long, value_name = "FILE", conflicts_with_all = ["seed", "count", "steps"])]
     replay: Option<PathBuf>,
@@ -87,6 +90,12 @@ fn main() -> anyhow::Result<ExitCode> {
             Default::default,
         );
     }
+    for name in &options.with {
+        anyhow::ensure!(
+            operator::ACTIONS.iter().any(|it| it.name == name),
+            "unknown action `{name}`"
+        );
+    }
     if options.outcomes {
         println!(
             "{}",
@@ -121,8 +130,14 @@ impl Options {
                 if index >= self.count {
                     return;
                 }
-                let has_passed = self.check(Plan::generate(self.seed.wrapping_add(index), self.steps.into()));
-                if has_passed { &passed } else { &failed }.fetch_add(1, Ordering::Relaxed);
+                let plan = Plan::generate(self.seed.wrapping_add(index), self.steps.into());
+                if self
+                    .with
+                    .iter()
+                    .all(|name| plan.steps.iter().any(|it| it.action.name == name))
+                {
+                    if self.check(plan) { &passed } else { &failed }.fetch_add(1, Ordering::Relaxed);
+                }
                 if (index + 1) % 500 == 0 {
                     eprintln!("{} of {} seeds", index + 1, self.count);
                 }

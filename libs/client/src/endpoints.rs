@@ -134,6 +134,8 @@ declare! {
     APP_DATA_MOVE = POST "/v1/apps/{app}/data/move";
     APP_DATA_UNDO = POST "/v1/apps/{app}/data/undo";
     APP_DATA_RECOVER = POST "/v1/apps/{app}/data/recover";
+    DATABASE_COPIES = GET "/v1/apps/{app}/data/database-copies";
+    DATABASE_RESTORE_COPY = POST "/v1/apps/{app}/data/restore-copy";
     APP_DATA_LOAD = POST "/v1/apps/{app}/data/load";
     APP_DATA_ACKNOWLEDGE = POST "/v1/apps/{app}/data/acknowledge";
     APP_DATA_COPIES = GET "/v1/apps/{app}/data/copies";

@@ -136,15 +136,17 @@ alarms! {
     }
 
     /// A member of a replicated database has failed. Critical if the database accepts no writes.
-    ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, accepts_writes: bool, survivor: Option<Name> }
+    ReplicasMissing { app: Name, addon: String, failed: Vec<Name>, empty: Vec<Name>, accepts_writes: bool, survivor: Option<Name> }
     ("addon_replicas", "apps", Varies, "addon-replication.md#failures") {
         let state = if *accepts_writes { "has lost a member" } else { "has no primary with a synchronous standby" };
-        let names = Vec::from_iter(failed.iter().map(|member| format!("`{member}`"))).join(", ");
+        let describe = |member| format!("`{member}`{}", if empty.contains(member) { ", which has no data" } else { "" });
+        let names = Vec::from_iter(failed.iter().map(describe)).join("; ");
         let members = if names.is_empty() { names } else { format!(" (not working: {names})") };
         let description = about(App, app, format!("add-on `{addon}` of app `{app}` {state}{members}")).critical_if(!accepts_writes);
         match survivor {
             Some(member) => description.command(
-                ": only one member runs, and it may lack the latest commits. Start another. If both are permanently lost, run ",
+                ": only one member runs with data, and it may lack the latest commits. Start another's node, or mount its disk. If \
+                 the data of both is permanently lost, run ",
                 format!("addon promote {app} {addon} {member}"),
             ),
             None => description.command(": see ", format!("addon members {app} {addon}")),
@@ -160,10 +162,10 @@ alarms! {
 
     /// A former member of a database may have commits that the database lacks.
     RetiredMember { member: Name, app: Name }
-    ("retired_member", "apps", Warning, "addon-replication.md#recover-a-retired-member") {
+    ("retired_member", "apps", Warning, "addon-replication.md#recover-from-a-copy") {
         about(App, app, format!("the retired member `{member}` may have commits that the database of app `{app}` lacks"))
             .key(member)
-            .command("; follow \"Recover a retired member\" in the replication guide, starting with ", format!("app data list {member}"))
+            .command("; restore or delete its copy, which is listed by ", format!("addon copies {app} postgres"))
     }
 
     /// An app's data directory is missing, empty or superseded.
@@ -224,13 +226,13 @@ alarms! {
 
     /// A node has the directory of a database member that the restored cluster does not know.
     UnknownMember { member: Name, app: Name, nodes: Vec<NodeId> }
-    ("data_copy", "apps", Warning, "addon-replication.md#after-a-restore-of-the-cluster") {
+    ("data_copy", "apps", Warning, "addon-replication.md#recover-from-a-copy") {
         about(App, member, format!(
             "`{member}` on {} was a member of the database of app `{app}`, and may have its latest commits: keep this \
              directory until the database runs and you have checked its data",
             listed(nodes)
         ))
-        .command("; see ", format!("app data list {member}"))
+        .command("; see ", format!("addon copies {app} postgres"))
     }
 
     /// An app wrote data outside of `$DATA_DIR` and its volumes.

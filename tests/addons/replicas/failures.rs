@@ -27,7 +27,7 @@ fn no_commit_is_lost_when_the_primary_or_all_servers_fail() {
         ("primary cut off", 0, false),
     ] {
         let members = whole(&cluster);
-        let writer = Writer::start(&cluster, &members[1]);
+        let writer = Writer::start(&cluster, &members[1]).with_reader(&cluster, &members[0]);
         // All traffic of a member passes through its node.
         let paused = if is_whole_machine {
             machine(&cluster, &members[index])
@@ -41,6 +41,21 @@ fn no_commit_is_lost_when_the_primary_or_all_servers_fail() {
         writer.finish(fault);
     }
 
+    // Patroni cannot stop a primary that has been replaced, so only its node keeps clients away.
+    let members = whole(&cluster);
+    let writer = Writer::start(&cluster, &members[1]).with_reader(&cluster, &members[0]);
+    let mut patroni = machine(&cluster, &members[0]);
+    patroni
+        .retain(|pid| std::fs::read_to_string(format!("/proc/{pid}/comm")).is_ok_and(|it| it == "patroni\n"));
+    assert!(!patroni.is_empty());
+    let node = [node_pid(&cluster, members[0].node)];
+    send(&[&patroni, &node[..]].concat(), Signal::SIGSTOP);
+    writer.wait_for_rows(100);
+    send(&node, Signal::SIGCONT);
+    writer.wait_for_rows(100);
+    send(&patroni, Signal::SIGCONT);
+    writer.finish("primary cut off, and its Patroni paused");
+
     let members = whole(&cluster);
     let writer = Writer::start(&cluster, &members[1]);
     cluster.kill(cluster.leader());
@@ -50,7 +65,7 @@ fn no_commit_is_lost_when_the_primary_or_all_servers_fail() {
 
 #[test]
 #[ignore = "takes minutes: make nightly"]
-fn the_primary_takes_the_backups_while_the_service_app_is_down() {
+fn every_operation_works_while_the_service_app_is_down() {
     let cluster = start(1, 3, &[]);
     let members = create(&cluster, "");
     let backups = || json(&cluster, "addon backups shop postgres");
@@ -72,6 +87,27 @@ fn the_primary_takes_the_backups_while_the_service_app_is_down() {
     told(&cluster, &format!("app download {service} --file {file}"));
     told(&cluster, &format!("addon import copy postgres {file} --yes"));
     assert_eq!(sql(&cluster, "copy", "SELECT count(*) FROM orders"), "1");
+    told(&cluster, "addon remove copy postgres --yes");
+
+    told(&cluster, "addon verify shop postgres");
+    told(&cluster, "addon set shop postgres --setting max_connections=150");
+    assert_eq!(sql(&cluster, "shop", "SHOW max_connections"), "150");
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    told(&cluster, &format!("addon import shop postgres {file} --yes"));
+    assert_eq!(count(&cluster), "1");
+
+    let before = now(&cluster);
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    told(
+        &cluster,
+        &format!("addon restore shop postgres --to {before} --yes"),
+    );
+    assert_eq!(count(&cluster), "1");
+    told(&cluster, "addon restore shop postgres --undo --yes");
+    assert_eq!(count(&cluster), "2");
+    // The members that the recovery has retired do not stand in the way of a later undo.
+    told(&cluster, "addon restore shop postgres --undo --yes");
+    assert_eq!(count(&cluster), "1");
 }
 
 #[test]
@@ -93,8 +129,6 @@ fn a_lost_service_app_is_rebuilt_and_recovery_spans_the_failover() {
     writer.finish("primary killed");
     let (during, rows) = (now(&cluster), count(&cluster));
     insert();
-    let refusal = cluster.refusal(&["addon", "restore", "shop", "postgres", "1", "--yes"]);
-    assert!(refusal.contains("lacks the latest commits"), "{refusal}");
     eventually_within(PATIENCE, "an alarm names the member", || {
         String::from_utf8_lossy(&cluster.cli(&["alarm", "list"]).stdout).contains("has lost a member")
     });
@@ -154,14 +188,23 @@ fn the_last_member_keeps_its_data_when_the_service_app_is_replaced() {
     });
     whole(&cluster);
     assert!(told(&cluster, &format!("app data list {}", survivor.name)).contains("current"));
-    let refusal = cluster.refusal(&["app", "restore", &service, "--undo", "--yes"]);
-    assert!(
-        refusal.contains("may lack commits that the retired member"),
-        "{refusal}"
-    );
     eventually("an alarm names the survivor", || {
         let listed = cluster.cli(&["alarm", "list"]).stdout;
         String::from_utf8_lossy(&listed).contains(&format!("retired member `{}`", survivor.name))
+    });
+
+    let copy = copy_of(&cluster, &survivor);
+    told(
+        &cluster,
+        &format!("addon restore shop postgres --copy {copy} --into rescue"),
+    );
+    assert_eq!(sql(&cluster, "rescue", "SELECT count(*) FROM orders"), "1");
+    told(
+        &cluster,
+        &format!("addon copies shop postgres --delete {copy} --yes"),
+    );
+    eventually("the survivor is gone", || {
+        !with_role(&cluster, "retired").contains(&survivor)
     });
 }
 
@@ -199,4 +242,38 @@ fn a_default_restore_does_not_skip_the_archive_when_most_agents_fail_together() 
         ];
         cluster.cli(&query).stdout == b"1\n"
     });
+}
+
+#[test]
+#[ignore = "takes minutes: make nightly"]
+fn the_only_member_with_data_is_promoted_although_an_empty_one_has_its_node() {
+    let cluster = start(1, 4, &[]);
+    told(&cluster, "settings set apps.lost_after_s=3");
+    let members = create(&cluster, "");
+    let [primary, emptied, survivor] = [0, 1, 2].map(|index| machine(&cluster, &members[index]));
+    sql(&cluster, "shop", "INSERT INTO orders DEFAULT VALUES");
+    send(&survivor, Signal::SIGSTOP);
+    eventually_within(PATIENCE, "commits no longer wait for the survivor", || {
+        sql(&cluster, "shop", "SHOW synchronous_standby_names").trim_matches('"') == members[1].name
+    });
+    send(&primary, Signal::SIGKILL);
+    let (_node, processes) = emptied.split_last().expect("processes");
+    send(processes, Signal::SIGSTOP);
+    let data = directory(&cluster, &members[1]);
+    std::fs::remove_dir_all(data.parent().expect("a parent")).expect("a directory");
+    send(processes, Signal::SIGKILL);
+    send(&survivor, Signal::SIGCONT);
+
+    let mut alarms = String::new();
+    eventually_within(PATIENCE, "an alarm advises the promotion", || {
+        alarms = String::from_utf8_lossy(&cluster.cli(&["alarm", "list", "-o", "json"]).stdout).into_owned();
+        alarms.contains("addon promote")
+            && alarms.contains(&format!("`{}`, which has no data", members[1].name))
+    });
+    assert!(!alarms.contains("--without-data"), "{alarms}");
+    assert_eq!(with_role(&cluster, "empty"), [members[1].clone()]);
+    let promoted = told(&cluster, "addon promote shop postgres --yes");
+    assert!(promoted.contains("the last commit of this member"), "{promoted}");
+    assert_eq!(whole(&cluster)[0], members[2]);
+    assert_eq!(count(&cluster), "1");
 }

@@ -2,13 +2,6 @@
 
 use super::*;
 use crate::running::alarms;
-use std::path::PathBuf;
-
-fn directory(cluster: &Cluster, member: &Member) -> PathBuf {
-    let agent = cluster.agents.iter().find(|agent| agent.id == member.node);
-    let node = agent.map_or_else(|| &cluster.node(member.node).dir, |agent| &agent.dir);
-    node.join("data-apps").join(&member.name).join("postgres")
-}
 
 /// Takes a snapshot of every member, archives one more row, and reverts them all before their keys expire.
 fn revert_all_members(cluster: &Cluster) {
@@ -110,36 +103,28 @@ fn restore_an_older_cluster(is_service_behind: bool, has_group: bool) {
     });
     // No request stands for the decision.
     let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "1"]);
-    assert!(refusal.contains("After a restore of the cluster"), "{refusal}");
+    assert!(refusal.contains("onward addon copies"), "{refusal}");
     assert_eq!(with_role(&cluster, "retired"), []);
-    told(&cluster, &format!("app stop {} --yes", service.name));
     if has_group {
         let refusal = cluster.refusal(&["app", "start", &members[0].name, "--without-data"]);
         assert!(refusal.contains("no primary"), "{refusal}");
-        cluster.refusal(&[
-            "addon",
-            "set",
-            "shop",
-            "postgres",
-            "--replicas",
-            "1",
-            "--wait",
-            "5s",
-        ]);
-        assert_eq!(with_role(&cluster, "retired"), []);
     }
     if is_service_behind {
-        std::fs::rename(directory(&cluster, &service), cluster.dir.path().join("behind"))
-            .expect("a directory");
-        let mut copy = Command::new("cp");
-        said(&run(
-            copy.arg("-a")
-                .args([directory(&cluster, &members[0]), directory(&cluster, &service)]),
-            "",
-        ));
+        // The former primary's disk moves to the only machine that is left.
+        let [from, to] = [&members[0], &service].map(|it| cluster.node(it.node).dir.join("data-apps"));
+        let name = &members[0].name;
+        std::fs::rename(from.join(name), to.join(name)).expect("a directory");
     }
-    std::fs::write(directory(&cluster, &service).join("accept.signal"), "").expect("writable");
-    told(&cluster, &format!("app start {}", service.name));
+    let latest = || json(&cluster, "addon copies shop postgres")["copies"][0].clone();
+    let expected = if is_service_behind { &members[0] } else { &service };
+    eventually("the copy with the latest commit is listed first", || {
+        latest()["member"] == expected.name && latest()["last_commit_at"].is_string()
+    });
+    let copy = latest()["copy"].as_str().expect("an ID").to_owned();
+    told(
+        &cluster,
+        &format!("addon restore shop postgres --copy {copy} --yes"),
+    );
     told(&cluster, "addon set shop postgres --replicas 1");
     assert_eq!(count(&cluster), "100");
     told(&cluster, &format!("app restart {}", service.name));

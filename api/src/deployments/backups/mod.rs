@@ -30,6 +30,7 @@ use onward_statemachine::{Fault, NodeId, View};
 
 fn restoring(row: &data::Backups, operation: Option<&Operation>) -> Option<Restoring> {
     let step = operation.map(|operation| match operation {
+        Operation::SaveCopy(_) => RestoreStep::Saving,
         Operation::Unpack { .. } if row.asked.is_some() => RestoreStep::Saving,
         Operation::Unpack { .. } => RestoreStep::Unpacking,
         Operation::Switch { .. } => RestoreStep::Switching,
@@ -105,8 +106,12 @@ fn described(
     };
     let operation = directories.operation.as_ref();
     let (can_undo, undo_backup) = match directories.undo {
-        Some(Undo::Directory(_)) => (directories.undo_copy().is_some(), None),
+        Some(Undo::Directory(_) | Undo::AfterRetirement(_)) => (directories.undo_copy().is_some(), None),
         Some(Undo::Backup(number)) => (true, Some(number)),
+        Some(Undo::Member(id)) => {
+            let holders = data::copy_holders(view, name)?;
+            (holders.iter().any(|(_, row)| row.copy(id).is_some()), None)
+        }
         None => (false, None),
     };
     Ok(Backups {

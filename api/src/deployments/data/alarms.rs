@@ -12,15 +12,25 @@ fn moment(at: Millis) -> String {
     time(at).0.format("%Y-%m-%d %H:%M:%S UTC").to_string()
 }
 
-/// A member that is starting or hangs reports no state, but has an instance.
+/// Whether another member runs and may have data. One that is starting or hangs reports no state, but has an instance.
 fn has_running_member(view: &dyn View, group: &replication::Group, except: &Name) -> Result<bool, Fault> {
     for member in group.members.iter().filter(|it| *it != except) {
         let has_instance = instances::serving(view, member)?.is_some_and(|it| !it.live.is_empty());
-        if has_instance || group.state(member).is_some() {
+        if (has_instance || group.state(member).is_some()) && !replication::is_empty(view, group, member)? {
             return Ok(true);
         }
     }
     Ok(false)
+}
+
+/// Whether an app is a member of a database that only waits to be cloned, which the alarm of the database covers. The service
+/// app must be restored if no other member can continue.
+pub(crate) fn awaits_clone(view: &dyn View, name: &Name) -> Result<bool, Fault> {
+    let Some((_, group)) = replication::working_group(view, name)? else {
+        return Ok(false);
+    };
+    Ok(replication::is_empty(view, &group, name)?
+        && (group.service() != name || has_running_member(view, &group, name)?))
 }
 
 /// Data that an app cannot use, and writes that a failover has lost.
@@ -132,13 +142,10 @@ pub(crate) fn archive(view: &dyn View, name: &Name, row: &Directories) -> Result
     Ok(alarms)
 }
 
-/// The app whose database may have had this member. The names of its members differ only in their suffix.
+/// The app whose database may have had this member.
 fn former_owner(view: &dyn View, member: &Name) -> Result<Option<Name>, Fault> {
-    fn stem(name: &Name) -> Option<&str> {
-        name.0.rsplit_once('-').map(|(stem, _)| stem)
-    }
     let mut services = addons::services(view)?.into_iter();
-    let found = services.find(|(service, id)| id.kind == "postgres" && stem(service) == stem(member));
+    let found = services.find(|(service, id)| id.kind == "postgres" && data::is_sibling(service, member));
     Ok(found.map(|(_, id)| id.app))
 }
 

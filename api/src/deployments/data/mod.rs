@@ -5,7 +5,7 @@ pub(crate) mod copies;
 pub(crate) mod plan;
 pub(crate) mod stranded;
 
-pub(crate) use alarms::{archive, critical, stray_data};
+pub(crate) use alarms::{archive, awaits_clone, critical, stray_data};
 
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::answer::Answer;
@@ -72,6 +72,10 @@ codes!(data::Refusal {
     NoArchive => 409 "app_data_no_archive",
     /// The WAL archive has reached its budget.
     ArchiveFull => 409 "app_data_archive_full",
+    /// A running database uses the copy.
+    CopyServes => 409 "app_data_copy_serves",
+    /// The agent that has the copy must be upgraded before it can save it.
+    CopyOnOldAgent => 409 "app_data_copy_on_old_agent",
     /// An undo would not bring back the commits that only a retired member of the database has.
     UndoIncomplete => 409 "app_data_undo_incomplete",
     /// The app is a service, whose data belongs to its group.
@@ -129,6 +133,7 @@ fn directory_event(app: Name, event: DirectoryEvent) -> Event {
         DirectoryEvent::Adopted { .. } => ("directory_adopted", None),
         DirectoryEvent::Switched { .. } => ("switched", None),
         DirectoryEvent::Advanced { operation } => match *operation {
+            Operation::SaveCopy(_) => ("saving", None),
             Operation::Unpack { .. } => ("unpacking", None),
             Operation::Switch { .. } => ("switching", None),
             Operation::Trial { .. } => ("checking", None),

@@ -77,7 +77,8 @@ fn unreachable(app: &Name, node: u64) -> Problem {
 fn steps(first: &Operation) -> &'static [Step] {
     use Step::{Loading, Saving, Starting, Switching, Unpacking};
     match first {
-        Operation::Unpack {
+        Operation::SaveCopy(_)
+        | Operation::Unpack {
             purpose: Purpose::Move,
         } => &[Saving, Unpacking, Switching, Starting],
         Operation::Unpack { .. } => &[Unpacking, Switching, Starting],

@@ -15,7 +15,7 @@ const VARIABLES_MAX: usize = 32;
 const OUTPUT_BYTES_MAX: usize = 8 << 10;
 
 /// The files that the built-in hooks source. A deployed hook is one file.
-const INCLUDED: [(&str, &str); 8] = [
+const INCLUDED: [(&str, &str); 9] = [
     ("common.sh", include_str!("../../hooks/common.sh")),
     ("backups.sh", include_str!("../../hooks/backups.sh")),
     ("health.sh", include_str!("../../hooks/health.sh")),
@@ -30,6 +30,10 @@ const INCLUDED: [(&str, &str); 8] = [
     (
         "postgres-backup.sh",
         include_str!("../../hooks/postgres-backup.sh"),
+    ),
+    (
+        "postgres-patroni.sh",
+        include_str!("../../hooks/postgres-patroni.sh"),
     ),
     (
         "postgres-replicas.sh",

@@ -7,11 +7,11 @@ use super::provision::failed_deploy;
 use super::service::new_service;
 use super::variables::Credentials;
 use onward_statemachine::deployments::addons::replication::{self, Group, MEMBERS};
-use onward_statemachine::deployments::addons::{self, Configuration, Service, State};
+use onward_statemachine::deployments::addons::{self, Configuration, Id, Service, State};
 use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
 use onward_statemachine::deployments::{agents, instances, nodes};
-use onward_statemachine::{Command, Fault, NodeId, Revision, View, access};
+use onward_statemachine::{Command, Fault, NodeId, Revision, View, access, system};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -24,15 +24,46 @@ pub(super) fn wants_group(configuration: &Configuration) -> bool {
     configuration.wanted().is_replicated() && configuration.upgrade.is_none()
 }
 
-/// Whether every member has all commits, except on drained nodes.
+/// Whether a member's node is down, or it has not found one.
+fn is_missing(view: &dyn View, member: &Name) -> Result<bool, Fault> {
+    let is_pending = data::get(view, member)?.is_none() && instances::pending(view, member)?.is_some();
+    Ok(is_pending || replication::is_absent(view, member)?)
+}
+
+/// Whether the other members act for a service app. That includes a switchover, during which none of them is the primary.
+pub(super) fn continues_without(view: &dyn View, service: &Name) -> Result<bool, Fault> {
+    Ok(replication::is_absent(view, service)?
+        && replication::working_group(view, service)?.is_some()
+        && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL)
+}
+
+/// Whether every member that is not missing works and has all commits. On a drained node, it need not have them.
 fn is_complete(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     let drained = nodes::drained(view)?;
-    for member in group.members.iter().filter(|it| !group.is_in_sync(it)) {
-        if data::get(view, member)?.is_none_or(|data| !drained.contains_key(&data.node)) {
+    for member in &group.members {
+        let is_drained = data::get(view, member)?.is_some_and(|data| drained.contains_key(&data.node));
+        let works = group.failed().all(|it| it != member) && (group.is_in_sync(member) || is_drained);
+        if !works && !is_missing(view, member)? {
             return Ok(false);
         }
     }
-    Ok(group.is_whole())
+    Ok(group.is_strict && group.accepts_writes())
+}
+
+/// Whether all members work, and one of them is declared with another hook or other options than the service app.
+pub(super) fn has_outdated_member(view: &dyn View, group: &Group) -> Result<bool, Fault> {
+    let Some(model) = apps::get(view, group.service())?.filter(|_| group.is_whole()) else {
+        return Ok(false);
+    };
+    for member in &group.members[1..] {
+        if apps::get(view, member)?
+            .is_some_and(|it| it.spec.source != model.spec.source || it.spec.env != model.spec.env)
+            && !is_missing(view, member)?
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn outdated_agent_of(view: &dyn View, app: &Name) -> Result<Option<NodeId>, Fault> {
@@ -61,10 +92,13 @@ impl Operation<'_> {
             .group
     }
 
-    /// A member without which a requested restart would stop all writes.
+    /// A member that should work again before a requested restart. One whose node is down would hold that up for too long.
     pub(super) fn failed_member(&self) -> Option<Name> {
         let group = self.group().filter(|_| self.configuration.requested.is_some())?;
-        group.failed().next().cloned()
+        let mut failed = group.failed();
+        failed
+            .find(|it| !self.pass.read(|view| is_missing(view, it)))
+            .cloned()
     }
 
     pub(super) fn check_replicas(&self, hook: &AddonHook, is_external: bool) -> Result<(), String> {
@@ -136,16 +170,17 @@ impl Operation<'_> {
                 return Ok(Some(vec![dissolve]));
             } else if wants_group(&self.configuration) && !self.replaces_password_of(&group) {
                 break;
-            } else if group.is_in_sync(&service.app) || group.is_orphaned() {
-                if !group.is_in_sync(&service.app) {
-                    // The members can still elect a primary, unless a user has given up on that.
-                    self.run_in_instance(service, &["./hook", "check-accepted"], None)
-                        .await?;
-                }
+            } else if group.is_orphaned() && !group.is_in_sync(&service.app) {
+                let Id { app, kind } = &self.task.id;
+                return Err(format!(
+                    "the members have not elected a primary since the restore of the cluster; let their nodes join again, or \
+                     choose the data with `onward addon copies {app} {kind}`"
+                ));
+            } else if group.is_in_sync(&service.app) {
                 // The former primary may have archived commits that it never acknowledged.
                 let restart = self.restart(service, "the database continues with one server");
                 return Ok(Some(vec![dissolve, close_chain, restart]));
-            } else if started.elapsed() > PATIENCE {
+            } else if started.elapsed() > PATIENCE || self.pass.read(|view| is_missing(view, &service.app)) {
                 let member = service.app.clone();
                 return Err(replication::Refusal::Behind { member }.to_string());
             }
@@ -220,8 +255,15 @@ impl Operation<'_> {
         };
         // Otherwise, a rollout is a restart or a rebuild, which is up to the scheduler.
         let is_requested = self.row.state == State::Creating;
+        // An existing group continues without a missing member, which gets its declaration when it returns.
+        let can_spare = group.is_strict && self.configuration.applied.is_replicated();
+        let mut has_missing = is_missing(view, group.service())?;
         let mut members = Vec::new();
         for member in &group.members[1..] {
+            if can_spare && is_missing(view, member)? {
+                has_missing = true;
+                continue;
+            }
             members.push((member, instances::serving(view, member)?.unwrap_or_default()));
         }
         // New members come first, because the others restart only in a complete group. The primary comes last, because a standby
@@ -253,7 +295,8 @@ impl Operation<'_> {
                     "member `{member}` does not start: {reason}"
                 )));
             }
-            if is_current && has_served {
+            // Without the third member, a restart pauses all writes. Only a request is worth that.
+            if has_served && (is_current || (has_missing && !is_requested)) {
                 continue;
             }
             // A restart must leave a standby for the primary, and a new member must avoid the nodes of the earlier ones.

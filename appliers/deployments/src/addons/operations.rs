@@ -164,7 +164,7 @@ impl Operations {
         self.agents.as_deref().filter(|_| node != pass.status.node)
     }
 
-    /// Runs the hook in the replica of a service app, which must be on this server or on an agent.
+    /// Runs the hook in the replica of a service app or of its [acting member](replication::acting_member), which must be on this server or on an agent.
     pub(super) async fn run_hook(
         &self,
         pass: &Pass,
@@ -172,6 +172,7 @@ impl Operations {
         words: &[&str],
         input: Option<HookInput>,
     ) -> Result<HookExit, String> {
+        let app = &pass.read(|view| replication::acting_member(view, app));
         let found = pass.read(|view| {
             let Some(active) = instances::serving(view, app)?.and_then(|mut serving| serving.active.pop())
             else {

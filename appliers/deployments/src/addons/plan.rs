@@ -1,7 +1,7 @@
 //! A pure function from the state of add-ons to the next task for each.
 
 use super::archive::{self, ArchiveTask};
-use super::members::wants_group;
+use super::members::{has_outdated_member, wants_group};
 use super::upgrade;
 use onward_node::alarms::AppAlarm;
 use onward_statemachine::deployments::addons::replication::{self, Group, Retired};
@@ -54,6 +54,8 @@ struct Entry {
     group: Option<Box<Group>>,
     /// Whether it has a group and should not, or the reverse.
     needs_regrouping: bool,
+    /// Whether a member has missed a change while it was absent.
+    has_outdated_member: bool,
     retired: Vec<RetiredMember>,
     /// Whether it is being removed into the trash, which keeps its data.
     is_trashed: bool,
@@ -65,6 +67,9 @@ struct RetiredMember {
     /// Whether its app is being deleted; `None` once that is gone.
     is_deleting: Option<bool>,
     has_data: bool,
+    is_redundant: bool,
+    /// Whether a restore of the service app is in progress, after which it may no longer be redundant.
+    is_needed: bool,
 }
 
 #[derive(Debug)]
@@ -76,7 +81,7 @@ struct Owner {
 #[derive(Debug, Default)]
 struct ServiceApp {
     is_deleting: bool,
-    /// `None` during a rollout, which may stop that instance at any time.
+    /// The replica that runs the hook. `None` during a rollout, which may stop it at any time.
     active: Option<Active>,
     /// Whether it has served, or has had a rollout since the add-on was last requested.
     is_deployed: bool,
@@ -92,10 +97,7 @@ impl Snapshot {
             .values()
             .filter(|entry| !entry.row.is_removing())
             .flat_map(|entry| {
-                let kept = entry
-                    .retired
-                    .iter()
-                    .filter(|it| it.has_data && !it.row.is_redundant);
+                let kept = entry.retired.iter().filter(|it| it.has_data && !it.is_redundant);
                 kept.map(|member| AppAlarm::RetiredMember {
                     member: member.row.app.clone(),
                     app: entry.id.app.clone(),
@@ -212,6 +214,7 @@ impl Entry {
             idle_trial: None,
             group: None,
             needs_regrouping: false,
+            has_outdated_member: false,
             retired: Vec::new(),
         };
         if let Some(service) = &entry.row.service {
@@ -230,6 +233,9 @@ impl Entry {
                 entry.idle_trial = upgrade::idle_trial(view, &service.app)?;
             }
             let replication = replication::get(view, &entry.id)?.unwrap_or_default();
+            if let Some(group) = &replication.group {
+                entry.has_outdated_member = has_outdated_member(view, group)?;
+            }
             entry.group = replication.group.map(Box::new);
             entry.is_restoring = entry.group.is_some() && directories.operation.is_some();
             entry.needs_regrouping =
@@ -238,6 +244,8 @@ impl Entry {
                 entry.retired.push(RetiredMember {
                     is_deleting: apps::get(view, &row.app)?.map(|app| app.deleting),
                     has_data: !data::directories(view, &row.app)?.copies.is_empty(),
+                    is_redundant: replication::is_still_redundant(view, &service.app, &row)?,
+                    is_needed: directories.operation.is_some(),
                     row,
                 });
             }
@@ -252,7 +260,9 @@ impl ServiceApp {
         let Some(row) = apps::get(view, name)? else {
             return Ok(None);
         };
-        let mut serving = instances::serving(view, name)?.unwrap_or_default();
+        let serving = instances::serving(view, name)?.unwrap_or_default();
+        let mut acting =
+            instances::serving(view, &replication::acting_member(view, name)?)?.unwrap_or_default();
         let last = instances::rollout(view, name, serving.last_rollout)?;
         let recent = last.filter(|rollout| {
             rollout.created > requested || !rollout.step.is_end() || rollout.modified > requested
@@ -263,11 +273,7 @@ impl ServiceApp {
                 .filter(|failure| failure.at > addon.requested_at)
                 .map(|failure| failure.reason),
             is_deleting: row.deleting,
-            active: if serving.rollout.is_none() {
-                serving.active.pop()
-            } else {
-                None
-            },
+            active: acting.active.pop().filter(|_| acting.rollout.is_none()),
             is_deployed: has_served || recent.is_some() || !row.running,
             failure: recent
                 .filter(|rollout| !has_served && rollout.step == instances::Step::Failed)
@@ -381,7 +387,8 @@ fn retirement(entry: &Entry, member: &RetiredMember) -> Option<Action> {
         Some(is_deleting) => (!is_deleting).then_some(Action::DeleteMember(app)),
         None if entry.is_trashed => None,
         None => {
-            (is_removing || member.row.is_redundant || !member.has_data).then_some(Action::ForgetMember(app))
+            let is_spare = member.is_redundant && !member.is_needed;
+            (is_removing || is_spare || !member.has_data).then_some(Action::ForgetMember(app))
         }
     }
 }
@@ -426,7 +433,10 @@ fn local_action(entry: &Entry, acts_for: impl Fn(NodeId) -> bool) -> Option<Acti
     let is_due = match entry.row.state {
         State::Ready { instance } => {
             !service.is_external()
-                && (instance != active.since || entry.row.failure.is_some() || entry.needs_regrouping)
+                && (instance != active.since
+                    || entry.row.failure.is_some()
+                    || entry.needs_regrouping
+                    || entry.has_outdated_member)
         }
         _ => true,
     };
@@ -569,6 +579,7 @@ mod tests {
             idle_trial: None,
             group: None,
             needs_regrouping: false,
+            has_outdated_member: false,
             retired: Vec::new(),
             is_trashed: false,
         }

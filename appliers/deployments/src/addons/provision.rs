@@ -2,15 +2,16 @@
 
 use super::hook::{AddonHook, default_image, parse_variables};
 use super::host::HookInput;
+use super::members::continues_without;
 use super::operations::{Operation, new_credentials};
 use super::service::{
-    VERSION, allow_physical_backups, apply_options, archives, declaration, new_service, option_variables,
-    schedule_backups, set_recovery, source,
+    VERSION, add_patroni, allow_physical_backups, apply_options, archives, declaration, new_service,
+    option_variables, schedule_backups, set_recovery, source,
 };
 use super::variables::Credentials;
 use onward_runner_host::hooks::TIMEOUT;
 use onward_statemachine::deployments::addons::{
-    OPTIONS_FEATURE_LEVEL, Options, RECOVERY_DAYS, Report, Service, State,
+    OPTIONS_FEATURE_LEVEL, Options, RECOVERY_DAYS, Report, Service, State, replication,
 };
 use onward_statemachine::deployments::agents::{self, Agent};
 use onward_statemachine::deployments::data::{BackupCommand, DirectoryCommand};
@@ -161,6 +162,9 @@ impl Operation<'_> {
             allow_physical_backups(&mut spec);
         }
         apply_options(&mut spec, self.options());
+        if matches!(hook, AddonHook::BuiltIn(_)) {
+            add_patroni(&mut spec, self.options());
+        }
         self.mark_password(&mut spec);
         Ok(spec)
     }
@@ -168,7 +172,12 @@ impl Operation<'_> {
     /// The commands that deploy the service app again, if it has another hook or other options.
     async fn redeploy(&self, service: &Service, hook: &AddonHook) -> Result<Option<Vec<Command>>, String> {
         let stored = self.pass.read(|view| apps::get(view, &service.app));
-        let running = self.pass.read(|view| running_spec(view, &service.app));
+        let acting = self
+            .pass
+            .read(|view| replication::acting_member(view, &service.app));
+        // An absent service app is only declared, for the other members to follow. It is deployed when it returns.
+        let is_absent = self.pass.read(|view| continues_without(view, &service.app));
+        let running = self.pass.read(|view| running_spec(view, &acting));
         let Some((row, running)) = stored.filter(|row| row.running).zip(running) else {
             return Ok(None);
         };
@@ -195,7 +204,7 @@ impl Operation<'_> {
         let mut configured = running.clone();
         apply_options(&mut configured, self.options());
         self.mark_password(&mut configured);
-        if configured == running {
+        if configured == running || (is_absent && wanted == row.spec) {
             if wanted == row.spec {
                 return Ok(None);
             }
@@ -220,12 +229,14 @@ impl Operation<'_> {
         self.hand_over(&service.app).await;
         let has_gap = archives(&wanted) != archives(&running);
         let mut commands = self.deploy_with_hook(service, wanted, row.modified).await?;
+        commands.pop_if(|_| is_absent);
         if has_gap {
             commands.push(DirectoryCommand::CloseChain.on(&service.app));
         }
         Ok(Some(commands))
     }
 
+    /// The last command begins the rollout.
     pub(super) async fn deploy_with_hook(
         &self,
         service: &Service,

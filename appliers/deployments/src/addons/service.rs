@@ -22,6 +22,8 @@ const AS_BACKUP: &str = "export ADDON_PURPOSE=backup; ";
 pub(super) const VERSION: &str = "ADDON_VERSION";
 const MEMORY: &str = "ADDON_MEMORY_MIB";
 const ARCHIVE: &str = "ADDON_ARCHIVE";
+/// It does nothing if the image has Patroni.
+const ADD_PATRONI: &str = "./hook install-patroni";
 const STOP_GRACE_MS: u64 = 60_000;
 
 /// A hexadecimal string of at most 64 random digits.
@@ -150,6 +152,13 @@ pub(super) fn allow_physical_backups(spec: &mut Spec) {
             command.insert_str(0, AS_BACKUP);
         }
         spec.health.deadline_ms = RESTORE_DEADLINE_MS;
+    }
+}
+
+/// Has the build of a replicated server's image add Patroni. Leaves a build command alone that a user has set.
+pub(super) fn add_patroni(spec: &mut Spec, options: &Options) {
+    if spec.build.as_deref().is_none_or(|it| it == ADD_PATRONI) {
+        spec.build = (options.is_replicated() && spec.is_contained()).then(|| ADD_PATRONI.to_owned());
     }
 }
 

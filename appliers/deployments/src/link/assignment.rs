@@ -99,6 +99,11 @@ fn data_task(app: &App) -> Option<(NodeId, DataTask)> {
     if app.has_stand_in() || (app.backups.holds_app() && !app.is_idle()) {
         return None;
     }
+    if app.directories.saved_copy().is_some() {
+        let (requested, instance) = (app.backups.asked?, None);
+        let node = app.backups.restoring.as_ref()?.node?;
+        return Some((node, DataTask::Backup { requested, instance }));
+    }
     if let Some(requested) = app.backups.asked.or(app.foreign_backup().map(|(at, _)| at)) {
         let node = app.data.as_ref()?.node;
         let mut active = app.serving.web().chain(&app.serving.active);

@@ -50,7 +50,7 @@ pub(super) fn is_about_to_fail(observed: &Observed, app: &App) -> bool {
     app.backups.holds_app()
         && matches!(
             app.directories.operation,
-            Some(Operation::Unpack { .. } | Operation::Switch { .. })
+            Some(Operation::SaveCopy(_) | Operation::Unpack { .. } | Operation::Switch { .. })
         )
         && (app.is_destination_outdated || node.is_some_and(|node| !observed.in_contact(node)))
 }
@@ -92,7 +92,7 @@ impl Step<'_, '_> {
         if let Some(asked) = app
             .backups
             .asked
-            .filter(|_| !is_about_to_fail(self.observed, app))
+            .filter(|_| !is_about_to_fail(self.observed, app) && app.directories.saved_copy().is_none())
         {
             if app.is_idle_member() && !app.is_starting() && !app.has_stand_in() && self.home().is_some() {
                 let reason = "backup failed: this member of a replicated database is not running, and no primary can take its place";
@@ -253,7 +253,8 @@ impl Step<'_, '_> {
             .serving
             .active
             .iter()
-            .any(|it| self.observed.in_contact(it.node));
+            .any(|it| self.observed.in_contact(it.node))
+            || self.app.has_acting_primary();
         let since = load.since;
         let command = match load.step {
             LoadStep::Ready { at } if !runs || self.observed.now.since(at) > LOAD_DELAY_MS_MAX => {
@@ -364,7 +365,7 @@ impl Step<'_, '_> {
 
     fn verify(&mut self) -> Option<Command> {
         let app = self.app;
-        let runs = self.home().is_some() && !app.serving.active.is_empty();
+        let runs = (self.home().is_some() && !app.serving.active.is_empty()) || app.has_acting_primary();
         if let Some(verifying) = app.directories.verifying {
             let interrupt = DirectoryCommand::FinishVerification {
                 since: verifying.since,

@@ -39,7 +39,7 @@ fn is_due(planner: &mut Planner<'_>, at: Millis) -> bool {
     planner.observed.now >= at
 }
 
-fn alarms(planner: &mut Planner<'_>, Membership { id, group, .. }: &Membership) {
+fn alarms(planner: &mut Planner<'_>, Membership { id, group, empty, .. }: &Membership) {
     if !group.is_strict || group.is_whole() || !is_due(planner, group.changed_at.plus(ALARM_AFTER_MS)) {
         return;
     }
@@ -51,6 +51,7 @@ fn alarms(planner: &mut Planner<'_>, Membership { id, group, .. }: &Membership) 
             .filter(|it| group.survivor() != Some(it))
             .cloned()
             .collect(),
+        empty: empty.clone(),
         accepts_writes: group.accepts_writes(),
         survivor: group.survivor().cloned(),
     });

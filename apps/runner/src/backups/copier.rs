@@ -4,7 +4,9 @@ use crate::failure::Failure;
 use onward_node::BoxFuture;
 use onward_runner_drivers::{Handle, InstanceId};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{Backup, Identity, Position, Segment, TaskFiles, WalBatch};
+use onward_statemachine::deployments::data::{
+    Backup, DatabaseCopy, Identity, Position, Segment, TaskFiles, WalBatch,
+};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{Millis, Revision};
 use std::collections::BTreeSet;
@@ -37,6 +39,14 @@ pub trait Copier: Send + Sync + 'static {
 
     /// Stores an app's directory, or only its dump, while its writers are paused.
     fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, Archive>;
+
+    /// Stores a copy of a database as a backup of `app`, while its writers are paused.
+    fn pack_copy<'a>(
+        &'a self,
+        app: &'a Name,
+        copy: &'a DatabaseCopy,
+        paused: Writers,
+    ) -> Copying<'a, Archive>;
 
     /// Unpacks a backup beside the app's directory, unless an earlier attempt has, and returns its path.
     fn unpack<'a>(&'a self, restoration: &'a Restoration) -> Copying<'a, PathBuf>;

@@ -15,7 +15,7 @@ use onward_runner_drivers::Handle;
 use onward_runner_host::data::Content;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{Layout, TaskFiles};
+use onward_statemachine::deployments::data::{DatabaseCopy, Layout, TaskFiles};
 use onward_statemachine::deployments::instances::Ordinal;
 use onward_statemachine::mutant::{self, Mutant};
 use std::collections::BTreeSet;
@@ -100,6 +100,19 @@ impl Backups {
         requested: Revision,
     ) -> Result<Report, String> {
         self.data.check_is_local()?;
+        if instance.is_none()
+            && self.link.assignment().serves_addon(app)
+            && let TaskFiles::Copy(copy) = task_files(&self.data, app).await?
+        {
+            let Archive { digest, size, .. } = self.save_copy(app, &copy).await?;
+            return Ok(Report::BackupTaken {
+                app: app.clone(),
+                requested,
+                digest,
+                size,
+                is_dump: true,
+            });
+        }
         self.data.verify(app).await?;
         let instance = instance.and_then(|ordinal| assigned.instance(ordinal));
         let command = assigned.declared.backup.run.as_ref().zip(instance);
@@ -114,7 +127,10 @@ impl Backups {
                 self.copier.dump(id, command).await?;
                 self.copier.pack(app, true, Writers::default()).await?
             }
-            None => self.pack_while_paused(app, is_dump).await?,
+            None => {
+                let pack = |paused| self.copier.pack(app, is_dump, paused);
+                self.pack_while_paused(app, pack).await?
+            }
         };
         // A backup of a directory that was lost meanwhile would become the default for restores.
         self.data.verify(app).await?;
@@ -156,8 +172,21 @@ impl Backups {
         })
     }
 
+    async fn save_copy(&self, app: &Name, copy: &DatabaseCopy) -> Result<Archive, String> {
+        let pack = |paused| self.copier.pack_copy(app, copy, paused);
+        if self.data.is_in_place(&copy.holder, copy.id).await? {
+            self.pack_while_paused(&copy.holder, pack).await
+        } else {
+            pack(Writers::default()).await
+        }
+    }
+
     /// A replica that starts during the copy is not paused, so the copy begins again.
-    async fn pack_while_paused(&self, app: &Name, is_dump: bool) -> Result<Archive, String> {
+    async fn pack_while_paused<'a>(
+        &self,
+        app: &Name,
+        pack: impl Fn(Writers) -> Copying<'a, Archive>,
+    ) -> Result<Archive, String> {
         // The archiver would delete files during the copy.
         let _spool = self.spools.lock(app).await;
         let writers = async || {
@@ -188,7 +217,7 @@ impl Backups {
         for _ in 0..PACK_ATTEMPTS {
             // A replica may also start and end during the copy.
             let mut seen = assigned();
-            let mut packing = self.copier.pack(app, is_dump, paused.clone());
+            let mut packing = pack(paused.clone());
             let packed = loop {
                 match tokio::time::timeout(WATCH_INTERVAL, &mut packing).await {
                     Ok(packed) => break packed,

@@ -265,6 +265,16 @@ impl AppData {
         Ok(())
     }
 
+    /// Whether the replicas of an app on this node use the directory with this ID.
+    pub(crate) async fn is_in_place(&self, app: &Name, id: Uuid) -> Result<bool, String> {
+        let app = app.clone();
+        let directories = blocking(&self.disk, move |disk| disk.directories(&app)).await;
+        let directories = directories.map_err(|error| error.to_string())?;
+        Ok(in_place(&directories)
+            .and_then(LocalDirectory::identity)
+            .is_some_and(|it| it.id == id))
+    }
+
     pub(super) async fn record(&self, app: &Name) -> Result<NodeRecord, CallError> {
         let mut records = self.link.data_records(Some(vec![app.clone()]), true).await?;
         Ok(records.remove(app).unwrap_or_default())

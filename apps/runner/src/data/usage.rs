@@ -1,7 +1,8 @@
 //! Measures the directories of an app, or the disks, of any node when someone lists them. Sizes change too often for the log.
 
-use onward_node::{DiskReport, Live, Members, Serve, Stream};
+use onward_node::{DiskReport, Live, Members, Serve, Stream, WalEnd};
 use onward_runner_host::data::{LocalDirectory, Store, measure};
+use onward_runner_host::wal;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Usage;
 use onward_statemachine::{NodeId, codec};
@@ -18,6 +19,7 @@ use uuid::Uuid;
 
 const SERVICE: &str = "data-usage";
 const DIRECTORIES_SERVICE: &str = "data-directories";
+const WAL_SERVICE: &str = "wal-ends";
 const DISKS_SERVICE: &str = "disks";
 const MEASURE_TIME: Duration = Duration::from_secs(2);
 /// How long a measurement of all directories may take, and how long a caller waits for it.
@@ -44,6 +46,7 @@ impl DataUsage {
     pub fn new(members: Arc<dyn Members>, node: NodeId, store: Store, disks: Live<DiskReport>) -> Self {
         members.serve(SERVICE, service(&store, measure_all));
         members.serve(DIRECTORIES_SERVICE, service(&store, list));
+        members.serve(WAL_SERVICE, service(&store, wal_ends));
         let served = disks.clone();
         let serve: Serve = Arc::new(move |mut stream| {
             let report = serde_json::to_vec(&*served.get()).expect("a report is JSON");
@@ -107,6 +110,13 @@ impl DataUsage {
         measured.map(|(id, usage)| (id, usage.bytes == 0)).collect()
     }
 
+    /// The end of the WAL in each directory of an app on a node. It is empty if the node does not respond.
+    pub async fn wal_ends(&self, node: NodeId, app: Name) -> BTreeMap<Uuid, WalEnd> {
+        self.ask(node, WAL_SERVICE, wal_ends, app)
+            .await
+            .unwrap_or_default()
+    }
+
     async fn ask<T: DeserializeOwned + Send + 'static>(
         &self,
         node: NodeId,
@@ -139,6 +149,11 @@ fn list(directories: &[LocalDirectory]) -> BTreeMap<Uuid, bool> {
         .iter()
         .filter_map(|it| Some((it.identity()?.id, it.is_empty)))
         .collect()
+}
+
+fn wal_ends(directories: &[LocalDirectory]) -> BTreeMap<Uuid, WalEnd> {
+    let end = |it: &LocalDirectory| Some((it.identity()?.id, wal::end(&it.path).ok()??));
+    directories.iter().filter_map(end).collect()
 }
 
 async fn locally<T: Send + 'static>(

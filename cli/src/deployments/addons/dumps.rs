@@ -14,9 +14,7 @@ use serde::Serialize;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-const CREATION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 /// Stores standard input in the replica and prints its path. An earlier upload that was never loaded is deleted.
 const UPLOAD: &str = r#"prefix=${TMPDIR:-/tmp}/onward-import
 rm -f "$prefix".*
@@ -176,18 +174,7 @@ pub(crate) async fn create_from_dump(
     {
         return Ok(false);
     }
-    let options = options.filter(|it| **it != AddonOptions::default());
-    let requested = lifecycle::request(session, &target, options, false).await?;
-    let addon = lifecycle::settle(session, &target, requested.revision, CREATION_TIMEOUT).await?;
-    let addon = addon
-        .ok_or_else(|| Failure::Refused(format!("{target} was removed meanwhile")))?
-        .value;
-    if let Some(reason) = addon.failure.or(addon.options_error) {
-        return Err(Failure::Refused(format!(
-            "cannot create {target}: {}",
-            with_quoted(&reason)
-        )));
-    }
+    lifecycle::create_quietly(session, &target, options).await?;
     let source =
         File::open(dump).map_err(|error| Failure::Refused(format!("{}: {error}", dump.display())))?;
     let options = ReplaceOptions {
@@ -269,11 +256,15 @@ async fn restore(
 ) -> Result<u64> {
     let service = target.running_service_app(session).await?;
     session.output.message(&format!("importing into {target}"));
-    let (path, bytes) = replica::run(session, &service, &["/bin/sh", "-c", UPLOAD], Some(source))
-        .await
-        .map_err(|failure| {
-            Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed"))
-        })?;
+    let acting = target.get(&session.client).await?.acting_member;
+    let (path, bytes) = replica::run(
+        session,
+        acting.as_ref().unwrap_or(&service),
+        &["/bin/sh", "-c", UPLOAD],
+        Some(source),
+    )
+    .await
+    .map_err(|failure| Failure::Refused(format!("cannot upload the dump: {failure}; nothing was changed")))?;
     let mut dump = LoadDump::default();
     (dump.path, dump.no_backup) = (path, options.no_backup);
     let requested = match session

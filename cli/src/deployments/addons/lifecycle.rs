@@ -14,6 +14,8 @@ use onward_api_client::wire::rollouts::{Kind, Queued, Rollout};
 use onward_api_client::wire::{Nothing, Stamped};
 use std::time::{Duration, Instant};
 
+const CREATION_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+
 /// Arguments of `addon add`.
 #[derive(Debug, Args)]
 pub struct Add {
@@ -153,6 +155,26 @@ pub(super) async fn add(session: &mut Session<'_>, arguments: Add) -> Result {
         format!("run `onward deploy {app}` to roll out these variables")
     };
     session.output.done(&addon, |_| format!("{ready}\n{next_step}"))
+}
+
+/// Adds an add-on to an existing app as a step of another command, and waits until it is ready.
+pub(super) async fn create_quietly(
+    session: &mut Session<'_>,
+    target: &Target,
+    options: Option<&AddonOptions>,
+) -> Result {
+    let options = options.filter(|it| **it != AddonOptions::default());
+    let requested = request(session, target, options, false).await?;
+    let Some(addon) = settle(session, target, requested.revision, CREATION_TIMEOUT).await? else {
+        return Err(Failure::Refused(format!("{target} was removed meanwhile")));
+    };
+    match addon.value.failure.or(addon.value.options_error) {
+        Some(reason) => Err(Failure::Refused(format!(
+            "cannot create {target}: {}",
+            with_quoted(&reason)
+        ))),
+        None => Ok(()),
+    }
 }
 
 /// Shows `message`, and follows the rollout that gives an app the variables of its add-on.

@@ -1,7 +1,7 @@
 //! `onward addon members`, `switchover` and `promote`.
 
-use super::{POLL_INTERVAL, START_TIMEOUT, Target};
-use crate::shell::{Cell, Failure, Result, Session, Table, Tone, printable, size};
+use super::{POLL_INTERVAL, START_TIMEOUT, Target, copies};
+use crate::shell::{Cell, Failure, Result, Session, Table, Tone, exact, printable, size};
 use clap::Args;
 use onward_api_client::client::Consistency;
 use onward_api_client::wire::addons::{self as wire, Addon, AddonMember, SwitchOver};
@@ -22,8 +22,8 @@ pub struct Switchover {
 pub struct Promote {
     #[command(flatten)]
     target: Target,
-    /// The member that is to become the primary
-    member: String,
+    /// The member that is to become the primary [default: the only one that runs]
+    member: Option<String>,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -156,8 +156,17 @@ pub(super) async fn switch_over(session: &mut Session<'_>, Switchover { target, 
 
 pub(super) async fn promote(session: &mut Session<'_>, Promote { target, member, yes }: Promote) -> Result {
     let Target { app, kind } = &target;
-    let name = printable(&member);
     let addon = target.get(&session.client).await?;
+    let running = addon
+        .members
+        .iter()
+        .find(|it| ["primary", "detached"].contains(&it.role.as_str()));
+    let Some(member) = member.or(running.map(|it| it.name.clone())) else {
+        return Err(Failure::Refused(format!(
+            "no member of {target} runs; see `onward addon copies {app} {kind}`"
+        )));
+    };
+    let name = printable(&member);
     let refusal = match primary(&addon) {
         _ if addon.members.iter().all(|it| it.name != member) => Some(format!("has no member `{name}`")),
         Some(primary) => Some(format!("already has the primary {}", printable(&primary.name))),
@@ -168,6 +177,7 @@ pub(super) async fn promote(session: &mut Session<'_>, Promote { target, member,
             "{target} {refusal}; see `onward addon members {app} {kind}`"
         )));
     }
+    report_last_commit(session, &target, &addon, &member).await;
     session.output.confirm(
         &format!("continue {target} with the data of {name}, and permanently discard any later commits of the other members"),
         yes,
@@ -197,4 +207,22 @@ pub(super) async fn promote(session: &mut Session<'_>, Promote { target, member,
         "member {name} has not taken over after {} s; see `onward logs {name}`",
         START_TIMEOUT.as_secs()
     )))
+}
+
+/// Says how far behind a member is. Servers of earlier releases do not know that.
+async fn report_last_commit(session: &mut Session<'_>, target: &Target, addon: &Addon, member: &str) {
+    let mut copies = copies::list(session, target)
+        .await
+        .unwrap_or_default()
+        .into_iter();
+    let own = copies.find(|it| it.member == member && it.role != "superseded");
+    let Some(last_commit) = own.as_ref().and_then(copies::last_commit) else {
+        return;
+    };
+    let archived = addon.recoverable.as_ref().map(|it| exact(it.until));
+    let archived = archived.map(|it| format!(", and the WAL archive reaches {it}"));
+    session.output.message(&format!(
+        "the last commit of this member is from {last_commit}{}",
+        archived.unwrap_or_default()
+    ));
 }

@@ -1,11 +1,13 @@
 //! `onward addon`: the databases and other services of apps.
 
 mod activity;
+mod copies;
 mod dumps;
 mod lifecycle;
 mod members;
 mod options;
 mod password;
+mod patroni;
 mod restore;
 mod schedule;
 mod upgrade;
@@ -98,12 +100,13 @@ commands! {
         /// Test a backup by restoring it into a scratch server
         #[command(after_help = examples!["addon verify shop postgres", "addon verify shop postgres 12"])]
         Verify(Verify) => verify,
-        /// Restore an add-on's data from a backup, or recover PostgreSQL to a point in time
+        /// Restore an add-on's data from a backup or a copy, or recover PostgreSQL to a point in time
         #[command(after_help = examples![
             "addon restore shop postgres",
             "addon restore shop postgres 12 --node 3",
             "addon restore shop postgres --to 15m",
             "addon restore shop postgres --to 2026-01-31T14:30:00Z --into shop-stage",
+            "addon restore shop postgres --copy 3f9c21d7 --into rescue",
             "addon restore shop postgres --undo",
         ])]
         Restore(restore::Restore) => restore::restore,
@@ -121,6 +124,12 @@ commands! {
         /// List the members of a replicated database, with their roles, lag and sizes
         #[command(after_help = examples!["addon members shop postgres"])]
         Members(Target) => members::list,
+        /// List every copy of a PostgreSQL database on the nodes, beginning with the latest commit
+        ///
+        /// This includes former members, and data that a restore has replaced. `addon restore --copy` opens a copy, or continues
+        /// with it.
+        #[command(after_help = examples!["addon copies shop postgres", "addon copies shop postgres --delete 3f9c21d7"])]
+        Copies(copies::Copies) => copies::copies,
         /// Make a standby of a replicated database its primary
         ///
         /// The app's connections are closed, and writes pause for a few seconds.
@@ -132,8 +141,14 @@ commands! {
         /// Continue with the only remaining member of a replicated database
         ///
         /// Use this if the other two members are permanently lost. Any commits that the member lacks are lost.
-        #[command(after_help = examples!["addon promote shop postgres shop-postgres-1a2b3c4d"])]
+        #[command(after_help = examples!["addon promote shop postgres"])]
         Promote(members::Promote) => members::promote,
+        /// Install Patroni on this machine, for replicated databases that run without containers
+        ///
+        /// Run this as root on every node that can run a member. It downloads Patroni from PyPI into /opt/patroni. Run it again
+        /// to update Patroni.
+        #[command(after_help = examples!["addon install-patroni"])]
+        InstallPatroni(patroni::Install) => patroni::install,
         /// Print the logs of an add-on's server
         #[command(after_help = examples!["addon logs shop postgres", "addon logs shop postgres -f"])]
         Logs(Logs) => print_logs,
@@ -255,13 +270,16 @@ impl Target {
         }
     }
 
-    /// The service app, once it has an instance that can run the add-on's hook.
+    /// The service app, once it or its acting member has an instance that can run the add-on's hook.
     async fn running_service_app(&self, session: &mut Session<'_>) -> Result<String> {
         let started = Instant::now();
         let mut is_announced = false;
         loop {
             let addon = self.get(&session.client).await?;
             refuse_if_stuck(self, &addon)?;
+            if addon.acting_member.is_some() {
+                return self.service_app(&session.client).await;
+            }
             // An external database is ready a moment before its service app exists.
             let is_starting = (addon.state == AddonState::Creating && addon.failure.is_none())
                 || (addon.external && started.elapsed() < START_TIMEOUT / 10);

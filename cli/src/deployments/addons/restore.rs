@@ -1,13 +1,15 @@
 //! `onward addon restore`.
 
-use super::{POLL_INTERVAL, START_TIMEOUT, Target};
+use super::{POLL_INTERVAL, START_TIMEOUT, Target, copies, lifecycle};
 use crate::deployments::declare::has_code;
-use crate::deployments::{backups, plan, replica};
+use crate::deployments::{backups, create, plan, replica};
 use crate::shell::{Failure, Result, Session, exact, moment, printable};
 use clap::Args;
-use onward_api_client::client::{DataRequest, Planned};
-use onward_api_client::wire::Time;
+use onward_api_client::client::{DataRequest, Error, Planned};
+use onward_api_client::wire::addons::RestoreCopy;
 use onward_api_client::wire::app_data::{Recover, RecoverablePeriod};
+use onward_api_client::wire::operations::Receipt;
+use onward_api_client::wire::{Stamped, Time};
 use std::time::{Duration, Instant};
 
 /// How long the latest writes of a running database may take to reach the archive.
@@ -21,11 +23,14 @@ pub struct Restore {
     #[command(flatten)]
     options: backups::RestoreOptions,
     /// Recover PostgreSQL to this time: 15m (ago), 14:30, 2026-01-31T14:30:00Z, or `latest` for the last archived write
-    #[arg(long, value_name = "TIME", value_parser = point, conflicts_with_all = ["backup", "undo"])]
+    #[arg(long, value_name = "TIME", value_parser = point, group = "origin", conflicts_with_all = ["backup", "undo"])]
     to: Option<Point>,
-    /// Recover into the add-on of this other app, and leave the original running
+    /// Restore this copy of a PostgreSQL database, from `onward addon copies`; the copy itself is kept
+    #[arg(long, group = "origin", conflicts_with_all = ["backup", "undo", "node", "dry_run"])]
+    copy: Option<String>,
+    /// Recover into the add-on of this other app, which is created if necessary, and leave the original as it is
     // Clap waives `requires` if the required argument conflicts with one that is present.
-    #[arg(long, value_name = "OTHER_APP", requires = "to", conflicts_with_all = ["backup", "undo", "dry_run"])]
+    #[arg(long, value_name = "OTHER_APP", requires = "origin", conflicts_with_all = ["backup", "undo", "dry_run"])]
     into: Option<String>,
 }
 
@@ -54,6 +59,7 @@ pub(crate) async fn restore_backup(
             target,
             options,
             to: None,
+            copy: None,
             into: None,
         },
     )
@@ -66,6 +72,7 @@ pub(super) async fn restore(
         target,
         options,
         to,
+        copy,
         into,
     }: Restore,
 ) -> Result {
@@ -75,7 +82,24 @@ pub(super) async fn restore(
         )));
     }
     let source = target.service_app(&session.client).await?;
-    if into.is_none() && !options.undo {
+    let is_other = into.is_some();
+    if let Some(prefix) = copy {
+        let copy = copies::find(session, &target, &prefix).await?;
+        let (destination, service) = prepare(
+            session,
+            &target,
+            into,
+            &copies::describe(&target, &copy),
+            options.yes,
+        )
+        .await?;
+        let mut request = RestoreCopy::default();
+        (request.copy, request.from) = (copy.copy, Some(source));
+        let requested = begin(session, &service, DataRequest::RestoreCopy(&request), is_other).await??;
+        backups::arrive(session, &service, &requested).await?;
+        return wait_for_standbys(session, &destination).await;
+    }
+    if !is_other && !options.undo {
         super::warn_of_members(session, &source).await;
     }
     if options.dry_run {
@@ -92,11 +116,6 @@ pub(super) async fn restore(
         report_version(session, &target, version).await;
         return wait_for_standbys(session, &target).await;
     };
-    let destination = Target {
-        app: into.unwrap_or(target.app.clone()),
-        kind: target.kind.clone(),
-    };
-    let service = destination.service_app(&session.client).await?;
     let periods = archive_until(session, &target, &source, to).await?;
     let Some(last) = periods.last() else {
         return Err(Failure::Refused(format!(
@@ -104,25 +123,11 @@ pub(super) async fn restore(
         )));
     };
     let time = exact(to.unwrap_or(last.until));
-    session.output.confirm(
-        &format!(
-            "replace all data in {destination} with the data of app {} as of {time}",
-            target.app
-        ),
-        options.yes,
-    )?;
-    if service != source {
-        // A new add-on is still taking its first backup.
-        let listed = session.client.app_backups(&service).await?;
-        backups::wait(session, &service, listed.revision).await?;
-    }
+    let what = format!("the data of app {} as of {time}", target.app);
+    let (destination, service) = prepare(session, &target, into, &what, options.yes).await?;
     let mut recover = Recover::default();
     (recover.to, recover.from, recover.node) = (to, Some(source), options.node(session).await?);
-    match session
-        .client
-        .operation_begin(&service, DataRequest::Recover(&recover))
-        .await
-    {
+    match begin(session, &service, DataRequest::Recover(&recover), is_other).await? {
         Err(error) if has_code(&error, &["app_data_not_recoverable"]) => Err(Failure::Refused(format!(
             "cannot recover {target} to {}; specify a time {}",
             to.map_or("its latest state before its next backup".to_owned(), exact),
@@ -132,6 +137,57 @@ pub(super) async fn restore(
             backups::arrive(session, &service, &requested?).await?;
             report_version(session, &target, version).await;
             wait_for_standbys(session, &destination).await
+        }
+    }
+}
+
+/// Returns the add-on that is to get `what`, and its service app. Creates that add-on like the source, or asks to replace its data.
+async fn prepare(
+    session: &mut Session<'_>,
+    source: &Target,
+    into: Option<String>,
+    what: &str,
+    yes: bool,
+) -> Result<(Target, String)> {
+    let destination = Target {
+        app: into.unwrap_or(source.app.clone()),
+        kind: source.kind.clone(),
+    };
+    if destination.find(&session.client).await?.is_some() {
+        session
+            .output
+            .confirm(&format!("replace all data in {destination} with {what}"), yes)?;
+    } else {
+        let mut options = source.get(&session.client).await?.options;
+        options.replicas = None;
+        if create::find(session, &destination.app).await?.is_none() {
+            create::create(session, &destination.app, None).await?;
+        }
+        session.output.message(&format!("creating {destination}"));
+        lifecycle::create_quietly(session, &destination, Some(&options)).await?;
+    }
+    let service = destination.service_app(&session.client).await?;
+    Ok((destination, service))
+}
+
+/// Begins a restore. With `may_wait`, it first waits for a backup in progress, such as the first one of a new add-on.
+async fn begin(
+    session: &mut Session<'_>,
+    service: &str,
+    request: DataRequest<'_>,
+    may_wait: bool,
+) -> Result<std::result::Result<Stamped<Receipt>, Error>> {
+    let started = Instant::now();
+    loop {
+        match session.client.operation_begin(service, request).await {
+            Err(error)
+                if may_wait && has_code(&error, &["app_data_busy"]) && started.elapsed() < START_TIMEOUT =>
+            {
+                let listed = session.client.app_backups(service).await?;
+                backups::wait(session, service, listed.revision).await?;
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            requested => return Ok(requested),
         }
     }
 }

@@ -32,7 +32,7 @@ pub struct Schedule {
 }
 
 #[derive(Serialize)]
-struct Shown {
+struct Settings {
     every_s: Option<u32>,
     keep: u32,
     keep_daily: u32,
@@ -64,7 +64,7 @@ pub(super) async fn schedule(session: &mut Session<'_>, wanted: Schedule) -> Res
             .app_set(&service, &spec, Some(app.modified))
             .await?;
     }
-    let shown = Shown {
+    let shown = Settings {
         every_s: spec.backup.every_s,
         keep: spec.backup.keep.unwrap_or(KEEP),
         keep_daily: spec.backup.keep_daily.unwrap_or_default(),

@@ -339,7 +339,7 @@ pub(in crate::deployments) async fn arrive(
         }
         if let Some(member) = &backups.member_ahead {
             text += &format!(
-                "\nwarning: this data may lack commits that the retired member {} has; see \"Recover a retired member\" in the replication guide",
+                "\nthe retired member {} keeps its data, and may have other commits; see `onward addon copies`",
                 printable(member)
             );
         } else if backups.can_undo && !backups.awaits_start {

@@ -59,6 +59,10 @@ impl State {
                 Event::Apps(apps::Event::Removed { name }) => drop(changed.insert(name)),
                 Event::Apps(apps::Event::Set { name, .. }) => self.follow_creation(name),
                 Event::Apps(apps::Event::Deleted { name }) => self.follow_deletion(name),
+                Event::Addons(addons::Event::Replication {
+                    id,
+                    event: replication::Event::Forgotten { member },
+                }) => self.follow_retirement(id, member),
                 Event::Operations(event) => self.follow_evacuation(event),
                 Event::Teams(teams::Event::Assigned { .. }) => {
                     self.last_write_at
@@ -284,6 +288,11 @@ impl State {
         self.directory_with(id).map(content).unwrap_or_default()
     }
 
+    fn database_in(&self, id: uuid::Uuid) -> Writes {
+        let cluster = self.directory_with(id).and_then(|it| it.files.postgres.as_ref());
+        cluster.map(|it| it.writes.clone()).unwrap_or_default()
+    }
+
     /// Notes the data that the operation in progress is to bring back.
     fn expect_restore(&mut self, app: &Name) {
         let (backups, row) = self.read(|view| Ok((data::backups(view, app)?, data::directories(view, app)?)));
@@ -301,6 +310,14 @@ impl State {
                 }),
                 _,
             ) => includes = self.content_of(*id),
+            // The copy may be that of a member which still runs, and has yet to get the last commits.
+            (Some(Operation::SaveCopy(copy)), _) => {
+                let includes = self.database_in(copy.id);
+                return self.ledger(app).replacements.push(Replacement {
+                    includes,
+                    ..Replacement::default()
+                });
+            }
             (Some(Operation::Unpack { .. }), _) => {}
             // An undo has canceled an operation.
             _ => return,
@@ -343,6 +360,18 @@ impl State {
         });
     }
 
+    /// Onward knows of a damaged directory at the latest when it has replaced it.
+    fn follow_retirement(&mut self, id: &addons::Id, member: &Name) {
+        let Some(service) = self.read(|view| addons::get(view, id)).and_then(|it| it.service) else {
+            return;
+        };
+        let replaced = self.read(|view| data::directories(view, &service.app)).replaced;
+        let ledger = self.ledger(&service.app);
+        if ledger.damaged_after.is_none_or(|it| replaced <= it) {
+            ledger.spare_members.insert(member.clone());
+        }
+    }
+
     fn expect_anything(&mut self, app: &Name) {
         self.ledger(app).replacements.push(Replacement {
             is_committed: true,
@@ -364,7 +393,10 @@ impl State {
                 command: BackupCommand::Restore { .. },
             }) => self.expect_restore(app),
             Command::AppData(data::Command::Directories { app, command }) => match command {
-                DirectoryCommand::Recover { .. } | DirectoryCommand::Use { .. } | DirectoryCommand::Undo => {
+                DirectoryCommand::Recover { .. }
+                | DirectoryCommand::RestoreCopy { .. }
+                | DirectoryCommand::Use { .. }
+                | DirectoryCommand::Undo => {
                     // A preview can take the directory of its predecessor into use.
                     self.trashed.retain(|_, (owner, _)| owner != app);
                     self.expect_restore(app);

@@ -11,18 +11,15 @@ use onward_statemachine::deployments::apps::Name;
 pub enum KnownFault {
     /// A node that returns from a snapshot of its disk serves its older data, unless that is behind a WAL archive
     RevertedNode,
-    /// A replicated database needs commands on its nodes to recover
+    /// A replicated database needs more than the advice of its alarms to recover
     MemberRecovery,
-    /// The former members of a database are deleted, although the service app has lost its copy since
-    RetiredMembers,
 }
 
 impl KnownFault {
     pub fn explains(self, check: Check) -> bool {
         match self {
-            KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Effects),
+            KnownFault::RevertedNode => matches!(check, Check::Durability | Check::Effects | Check::Reads),
             KnownFault::MemberRecovery => check == Check::Progress,
-            KnownFault::RetiredMembers => check == Check::Durability,
         }
     }
 }

@@ -6,10 +6,10 @@ use crate::host::copier::Archive;
 use crate::host::volume::app_of;
 use crate::site::State;
 use crate::writes::Writes;
-use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::{addons, data, jobs};
 use onward_statemachine::files::Digest;
+use onward_statemachine::{Millis, Revision};
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::time::Instant;
 use uuid::Uuid;
@@ -36,6 +36,10 @@ pub struct Ledger {
     pub deleted_copies: BTreeSet<Uuid>,
     /// When a fault last destroyed one of its directories.
     pub damaged_at: Option<Instant>,
+    /// The last revision before that.
+    pub damaged_after: Option<Revision>,
+    /// The former members that were given up while Onward could not know that they would have the last copy of any writes.
+    pub spare_members: BTreeSet<Name>,
     /// The operations on its data that have failed since the last fault.
     pub failures: u32,
     /// The writes of each job that has ended well, its host, and the content of its directory.
@@ -231,13 +235,12 @@ impl State {
             if directory.files.group.is_some() && app.0 != app_of(name) {
                 lost = lost.without(&ledger.discarded);
             }
-            (!lost.is_empty() && !ledger.is_condemned && !is_confirmed).then(|| (app.clone(), lost))
+            let is_spare =
+                ledger.damaged_at.is_some() && ledger.spare_members.iter().any(|it| it.0 == app_of(name));
+            (!lost.is_empty() && !ledger.is_condemned && !is_confirmed && !is_spare)
+                .then(|| (app.clone(), lost))
         };
         if let Some((app, lost)) = self.ledgers.iter().find_map(lost) {
-            let is_member = directory.files.group.is_some() && app.0 != app_of(name);
-            if is_member && self.ledger(&app).damaged_at.is_some() {
-                self.excuse(&app, KnownFault::RetiredMembers);
-            }
             let text = format!(
                 "host-{host} deletes directory `{name}` unasked, with the last copy of writes {lost}"
             );

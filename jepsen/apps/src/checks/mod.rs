@@ -19,6 +19,8 @@ pub enum Check {
     /// Every time that is listed as recoverable is.
     Recovery,
     OneWriter,
+    /// No client reads from a primary after its successor has acknowledged a write.
+    Reads,
     /// Success means that the effect happened.
     Effects,
     /// What is shown as working was recently observed.

@@ -8,9 +8,9 @@ use onward_appliers_deployments::{AddonHost, HookInput};
 use onward_node::log_drains::DrainCounts;
 use onward_node::{
     AgentFigures, Agents, AppCommand, AppFigures, AppLoads, Apps, Backup, BackupError, Backups, BoxFuture,
-    CallError, Commands, DiskReport, FilePieces, FileStore, Files, FilesError, Freshness, Members, Metric,
-    OffloadStatus, Output, Piece, Reader, Replicated, RunningCommand, Secrets, Serve, Start, Stream,
-    Unsealed, Upload, UploadHeader,
+    CallError, Commands, DiskReport, FilePieces, FileStore, Files, FilesError, Freshness, Metric,
+    OffloadStatus, Output, Piece, Reader, Replicated, RunningCommand, Secrets, Start, Unsealed, Upload,
+    UploadHeader, WalEnd,
 };
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::Segment;
@@ -141,14 +141,6 @@ impl Backups for Server {
     }
 }
 
-/// Patroni calls the leader's store directly.
-impl Members for Server {
-    fn connect<'a>(&'a self, _: NodeId, _: &'a str) -> BoxFuture<'a, io::Result<Stream>> {
-        unsimulated()
-    }
-    fn serve(&self, _: &str, _: Serve) {}
-}
-
 impl Commands for Server {
     fn start(&self, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
         Box::pin(async move { hook::start(self.own_daemon().clone(), command) })
@@ -250,6 +242,10 @@ impl Apps for Server {
                 .filter_map(|(_, it)| Some((it.marker?.identity.id, it.files.is_empty())))
                 .collect()
         })
+    }
+
+    fn wal_ends(&self, _: NodeId, _: Name) -> BoxFuture<'_, BTreeMap<Uuid, WalEnd>> {
+        Box::pin(async { BTreeMap::new() })
     }
 
     fn port_errors(&self, _: &Name) -> BTreeMap<u16, String> {

@@ -13,7 +13,7 @@ use onward_runner_host::data::{Content, Marker};
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::data::{
-    self, DIRECTORIES_FEATURE_LEVEL, Identity, Position, TaskFiles, WalBatch,
+    self, DIRECTORIES_FEATURE_LEVEL, DatabaseCopy, Identity, Position, TaskFiles, WalBatch,
 };
 use onward_statemachine::files::{self, Digest};
 use rand::RngExt;
@@ -60,7 +60,7 @@ impl State {
         };
         let mut files = Files::clone(files);
         match task {
-            TaskFiles::None => {}
+            TaskFiles::None | TaskFiles::Copy(_) => {}
             TaskFiles::Incremental { packs, .. } => {
                 packs.iter().try_for_each(|(pack, _)| self.check_is_held(*pack))?;
             }
@@ -267,6 +267,40 @@ impl Copier for SimulatedCopier {
                 digest,
                 size: SIZE,
                 incremental,
+            })
+        })
+    }
+
+    fn pack_copy<'a>(
+        &'a self,
+        _: &'a Name,
+        copy: &'a DatabaseCopy,
+        paused: Writers,
+    ) -> Copying<'a, decisions::Archive> {
+        Box::pin(async move {
+            let pause = Pause(&self.daemon, paused);
+            pause.set(true);
+            self.daemon.work(10..=1500).await?;
+            let cluster = {
+                let state = self.daemon.change(true).map_err(|error| error.to_string())?;
+                let mut directories = state.hosts[self.daemon.host].volume.of(&copy.holder);
+                let found = directories.find(|(_, it)| it.marker.is_some_and(|it| it.identity.id == copy.id));
+                found.and_then(|(_, it)| Some(it.files.postgres.as_ref()?.recovered()))
+            };
+            let files = Files {
+                dump: Some(Dump::Physical(cluster.ok_or("the copy has no database")?)),
+                ..Files::default()
+            };
+            drop(pause);
+            self.transfer().await?;
+            let digest = self.daemon.site.lock().store(Archive::Backup {
+                files: Box::new(files),
+                is_torn: false,
+            });
+            Ok(decisions::Archive {
+                digest,
+                size: SIZE,
+                incremental: None,
             })
         })
     }

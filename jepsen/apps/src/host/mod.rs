@@ -4,6 +4,7 @@ pub mod copier;
 mod disk;
 mod link;
 pub mod processes;
+mod relay;
 mod runner;
 pub mod volume;
 
@@ -11,8 +12,9 @@ use crate::cluster::log::Log;
 use crate::cluster::server::Server;
 use crate::site::{LOST_AFTER, Site, State, TICK};
 use onward_appliers_deployments::{ControlPlane, config};
-use onward_node::{Live, NodeContext, Tasks};
+use onward_node::{Live, NodeContext, Serve, Tasks};
 use onward_runner_drivers::InstanceId;
+use onward_servers_ingress::databases::lease::Leases;
 use onward_statemachine::deployments::agents::{self, Registration};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{Command, NodeId};
@@ -66,6 +68,8 @@ pub struct Host {
     /// The term and the time.
     pub last_contact: (u64, Instant),
     pub running: Option<Running>,
+    /// What Onward on it serves to other nodes.
+    services: BTreeMap<String, Serve>,
     starts: u64,
 }
 
@@ -73,6 +77,7 @@ pub struct Host {
 pub struct Running {
     pub control_plane: Option<Arc<ControlPlane>>,
     pub status: Arc<Tasks>,
+    pub leases: Arc<Leases>,
     _tasks: JoinSet<()>,
 }
 
@@ -102,6 +107,7 @@ impl Host {
             replica: None,
             last_contact: (0, Instant::now()),
             running: None,
+            services: BTreeMap::new(),
             starts: 0,
         }
     }
@@ -203,7 +209,7 @@ fn start(site: &Site, host: usize, node: NodeId) {
             site: site.clone(),
             daemon: Some(daemon.clone()),
         });
-        let control_plane = control_plane(&server, Arc::clone(&status));
+        let control_plane = control_plane(&server, &daemon, Arc::clone(&status));
         tasks.spawn(
             control_plane
                 .appliers(server.clone(), server, Live::default())
@@ -211,6 +217,12 @@ fn start(site: &Site, host: usize, node: NodeId) {
         );
         Arc::new(control_plane)
     });
+    let leases = Leases::new(node, Arc::new(daemon.clone()));
+    let routes = relay::DatabaseRoutes {
+        daemon: daemon.clone(),
+        last: std::sync::Mutex::default(),
+    };
+    tasks.spawn(Arc::clone(&leases).run(Arc::new(routes)));
     let runner_status = Arc::clone(&status);
     tasks.spawn(async move {
         if is_agent {
@@ -222,12 +234,13 @@ fn start(site: &Site, host: usize, node: NodeId) {
     state.hosts[host].running = Some(Running {
         control_plane,
         status,
+        leases,
         _tasks: tasks,
     });
     state.reconnect();
 }
 
-fn control_plane(server: &Arc<Server>, tasks: Arc<Tasks>) -> ControlPlane {
+fn control_plane(server: &Arc<Server>, daemon: &Daemon, tasks: Arc<Tasks>) -> ControlPlane {
     let context = NodeContext {
         proposer: server.clone(),
         reader: server.clone(),
@@ -245,7 +258,7 @@ fn control_plane(server: &Arc<Server>, tasks: Arc<Tasks>) -> ControlPlane {
         context,
         config,
         LOST_AFTER,
-        server.clone(),
+        Arc::new(daemon.clone()),
         Some(server.clone()),
         server.clone(),
     )

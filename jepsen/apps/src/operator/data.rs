@@ -3,6 +3,7 @@
 use super::{Call, Done};
 use crate::checks::Check;
 use crate::workloads;
+use onward_api::wire::addons::DatabaseCopies;
 use onward_api::wire::app_data::{Backups, Copies};
 use onward_statemachine::deployments::addons::{self, Options, Upgrade, replication};
 use onward_statemachine::deployments::apps::Name;
@@ -178,6 +179,15 @@ pub async fn use_copy(call: &Call) -> Done {
     call.api.post(&format!("apps/{app}/data/copies/{copy}/use")).await
 }
 
+pub async fn restore_copy(call: &Call) -> Done {
+    let app = call.owner()?;
+    let listed: DatabaseCopies = call.api.get(&format!("apps/{app}/data/database-copies")).await?;
+    let copy = call.pick(listed.copies)?.copy;
+    call.api
+        .send(&format!("apps/{app}/data/restore-copy"), json!({"copy": copy}))
+        .await
+}
+
 pub async fn delete_copy(call: &Call) -> Done {
     let app = call.owner()?;
     let copy = call.pick(spare_copies(call, &app).await?)?;
@@ -230,6 +240,19 @@ pub async fn replicate(call: &Call) -> Done {
 
 pub async fn unreplicate(call: &Call) -> Done {
     set_replicas(call, 1).await
+}
+
+pub async fn change_options(call: &Call) -> Done {
+    let id = workloads::database();
+    call.owner()?;
+    let mut options = call.site.read(|view| addons::configuration(view, &id)).applied;
+    options
+        .settings
+        .insert("max_connections".to_owned(), (100 + call.choice).to_string());
+    let options = Box::new(options);
+    call.api
+        .propose(Command::Addons(addons::Command::Configure { id, options }))
+        .await
 }
 
 pub async fn switch_over(call: &Call) -> Done {

@@ -8,12 +8,13 @@ use crate::site::State;
 use crate::workloads;
 use crate::writes::Writes;
 use onward_runner_drivers::InstanceId;
-use onward_statemachine::deployments::addons;
 use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::{addons, data};
 use std::time::Duration;
 use tokio::time::Instant;
 
 const DURATIONS_MS: [u64; 8] = [100, 500, 1500, 3000, 5000, 9000, 16_000, 30_000];
+const OUTAGE_MS: u64 = 90_000;
 const HOUR_MS: u64 = 3_600_000;
 /// More than a new primary archives again.
 const BULK_SEGMENTS: usize = 30;
@@ -43,12 +44,14 @@ impl State {
             self.excuse(&service.app, KnownFault::MemberRecovery);
         }
         let is_outdated = self.hosts[host].is_outdated;
+        let revision = self.cluster.log.revision;
         for ledger in self
             .ledgers
             .values_mut()
             .filter(|it| !it.acknowledged.among(&writes).is_empty())
         {
             ledger.damaged_at = Some(Instant::now());
+            ledger.damaged_after = Some(revision);
             // Directories have no identity there, so an app starts again on an empty one.
             if is_outdated {
                 ledger.current = Writes::default();
@@ -95,6 +98,21 @@ pub async fn crash(call: &Call) -> Done {
 
 pub async fn power_off(call: &Call) -> Done {
     strike(call, Trouble::Down).map(|host| call.site.lock().power_off(host))
+}
+
+/// Keeps the machine of one member of the database down for so long that the next steps run without it.
+pub async fn power_off_member(call: &Call) -> Done {
+    let group = call
+        .site
+        .read(|view| addons::replication::get(view, &workloads::database()))?
+        .group?;
+    let member = call.pick(group.members)?;
+    let node = call.site.read(|view| data::get(view, &member))?.node;
+    let mut state = call.site.lock();
+    let host = state.host_of(node)?;
+    state.trouble(host, Trouble::Down, OUTAGE_MS);
+    state.power_off(host);
+    Some(())
 }
 
 pub async fn pause(call: &Call) -> Done {

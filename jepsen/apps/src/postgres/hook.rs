@@ -254,7 +254,6 @@ impl State {
                 return Ok("DATABASE_URL=postgresql:".to_owned());
             }
             ["./hook", "probe", _] => drop(self.primary_for(host, id)?),
-            ["./hook", "check-accepted"] => return Err("the members have not elected a primary".to_owned()),
             ["./hook", "verify" | "verify-wal", ..] => return self.verify(host, input),
             ["./hook", "flush"] => {
                 let (source, primary) = self.primary_for(host, id)?;

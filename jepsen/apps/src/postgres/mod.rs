@@ -3,6 +3,7 @@
 pub mod hook;
 pub mod patroni;
 
+use crate::checks::Check;
 use crate::host::Trouble;
 use crate::host::volume::{Dump, Files};
 use crate::site::State;
@@ -174,6 +175,13 @@ impl Cluster {
         self.open.number += 1;
     }
 
+    /// What a restore makes of a copy of the server's files.
+    pub fn recovered(&self) -> Cluster {
+        let mut cluster = self.base();
+        cluster.open.timeline += u32::from(std::mem::take(&mut cluster.is_standby));
+        cluster
+    }
+
     /// What `pg_basebackup` copies.
     fn base(&self) -> Cluster {
         Cluster {
@@ -276,6 +284,29 @@ impl State {
         }
     }
 
+    /// A client reads from a primary, which must have every write that another member has acknowledged.
+    fn check_read(&mut self, host: usize, id: &InstanceId, owner: &Name) -> Option<()> {
+        let own = self.cluster_of(host, id)?;
+        let (timeline, content) = (own.open.timeline, own.writes.clone());
+        let missing = self.ledger(owner).clone_if_stable()?.without(&content);
+        let group = self.files_of(host, id).ok()?.group?;
+        let directories = self.hosts.iter().flat_map(|it| it.volume.directories.values());
+        let mut members = directories.filter(|it| it.files.group == Some(group));
+        let is_deposed = members.any(|it| {
+            it.files
+                .postgres
+                .as_ref()
+                .is_some_and(|it| it.open.timeline > timeline)
+        });
+        if is_deposed && !missing.is_empty() {
+            let text = format!(
+                "a client reads from the former primary {id} on host-{host}, which lacks writes {missing}"
+            );
+            self.violate(Check::Reads, Some(owner), text);
+        }
+        Some(())
+    }
+
     /// A client's transaction. It is acknowledged once the synchronous standbys have it.
     pub fn commit(&mut self, host: usize, id: &InstanceId, owner: &Name) {
         let Some(server) = self.server(host, id).filter(|it| it.is_primary() && !it.is_hung) else {
@@ -288,7 +319,13 @@ impl State {
             .map(|(_, group)| group);
         // Once a group has ended, no route leads to its members.
         let is_current = formed.is_none_or(|formed| group.is_some_and(|it| it.formed == formed));
-        if !is_current || is_locked || self.hosts[host].has(Trouble::DiskFull) {
+        let relay = self.hosts[host].running.as_ref();
+        let is_admitted = formed.is_none() || relay.is_some_and(|it| it.leases.admits(&id.app));
+        if !is_current || !is_admitted || is_locked {
+            return;
+        }
+        self.check_read(host, id, owner);
+        if self.hosts[host].has(Trouble::DiskFull) {
             return;
         }
         let (write, now) = (self.new_write(), self.now());

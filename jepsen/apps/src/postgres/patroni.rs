@@ -60,7 +60,7 @@ impl State {
         self.server(host, id)?.member.as_mut()
     }
 
-    /// The other members that one can reach, with their roles.
+    /// The other members that one can reach through Onward on both hosts, with their roles.
     fn peers(&mut self, host: usize, id: &InstanceId) -> Vec<(usize, InstanceId, Role)> {
         let Some(formed) = self.member_mut(host, id).map(|it| it.formed) else {
             return Vec::new();
@@ -70,7 +70,7 @@ impl State {
             .hosts
             .iter()
             .enumerate()
-            .filter(|(_, it)| it.is_reachable() && self.hosts[host].is_reachable())
+            .filter(|(_, it)| it.responds() && self.hosts[host].responds())
         {
             for (peer, process) in other
                 .processes

@@ -98,10 +98,9 @@ async fn fix(site: &Site<'_>, alarm: &Value, waited: Duration) -> anyhow::Result
     }
     if let Some((_, rest)) = message.split_once("`onward addon promote ") {
         let app = site.managed();
-        let members = site.members(app, "").await?;
-        // The operator waits for members whose nodes will return.
+        // The operator waits for members whose nodes will return with data.
         let arguments = rest.split('`').next().unwrap_or_default();
-        return Ok(members.iter().filter(|it| is_lost(site, it)).count() == 2
+        return Ok(members_with_data(site, app).await?.len() == 1
             && site
                 .run(&format!("addon promote {arguments} --yes"))
                 .await
@@ -160,13 +159,19 @@ async fn fix(site: &Site<'_>, alarm: &Value, waited: Duration) -> anyhow::Result
     Ok(true)
 }
 
-fn is_lost(site: &Site<'_>, member: &Member) -> bool {
-    member.host.is_none_or(|host| !site.host(host).is_enabled())
+async fn members_with_data(site: &Site<'_>, app: &App) -> anyhow::Result<Vec<Member>> {
+    let empty = site.members(app, "empty").await?;
+    let mut members = site.members(app, "").await?;
+    members.retain(|member| {
+        member.host.is_some_and(|host| site.host(host).is_enabled())
+            && empty.iter().all(|it| it.name != member.name)
+    });
+    Ok(members)
 }
 
 async fn has_surviving_standby(site: &Site<'_>, app: &App) -> anyhow::Result<bool> {
-    let members = site.members(app, "").await?;
-    Ok(members.iter().skip(1).any(|it| !is_lost(site, it)))
+    let members = members_with_data(site, app).await?;
+    Ok(members.iter().any(|it| it.name != app.holder()))
 }
 
 async fn use_latest_copy(

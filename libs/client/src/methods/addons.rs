@@ -2,9 +2,10 @@
 
 use crate::endpoints::{
     ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_PROMOTE, ADDON_REMOVE, ADDON_SWITCH_OVER, ADDON_UPGRADE,
+    DATABASE_COPIES,
 };
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::{AddonOptions, Addons, Promote, SwitchOver, UpgradeAddon};
+use crate::wire::addons::{AddonOptions, Addons, DatabaseCopies, Promote, SwitchOver, UpgradeAddon};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
@@ -16,6 +17,11 @@ impl Client {
     pub async fn addon_list_with_usage(&self, app: &str) -> Answer<Addons> {
         self.read(ADDON_LIST.call().maybe("app", Some(app)).query("usage", "true"))
             .await
+    }
+
+    /// Lists all copies of the database that a service app runs, for which the server queries their nodes.
+    pub async fn database_copies(&self, app: &str) -> Answer<DatabaseCopies> {
+        self.read(DATABASE_COPIES.with(&[&app])?).await
     }
 
     /// Starts to make a standby of a replicated add-on its primary.

@@ -2,11 +2,12 @@
 
 use crate::endpoints::{
     APP_BACK_UP, APP_BACKUP_IMPORT, APP_BACKUP_VERIFY, APP_DATA_COPY_USE, APP_DATA_LOAD, APP_DATA_MOVE,
-    APP_DATA_PLAN, APP_DATA_RECOVER, APP_DATA_RESTORE, APP_DATA_UNDO, NODE_EVACUATE, OPERATION_CANCEL,
-    OPERATION_GET, OPERATION_LIST, STANDBY_ACTIVATE, TEAM_PURGE,
+    APP_DATA_PLAN, APP_DATA_RECOVER, APP_DATA_RESTORE, APP_DATA_UNDO, DATABASE_RESTORE_COPY, NODE_EVACUATE,
+    OPERATION_CANCEL, OPERATION_GET, OPERATION_LIST, STANDBY_ACTIVATE, TEAM_PURGE,
 };
 use crate::transport::{Answer, Client, Done, List, Paging};
 use crate::wire::Time;
+use crate::wire::addons::RestoreCopy;
 use crate::wire::app_data::{Import, LoadDump, Move, Recover, Restore};
 use crate::wire::operations::{Operation, Plan, Receipt};
 use crate::wire::standby::Activate;
@@ -35,6 +36,8 @@ pub enum DataRequest<'a> {
     UseCopy(&'a str),
     /// As [`Client::app_data_load`].
     Load(&'a LoadDump),
+    /// Replaces an add-on's data with one of the [copies of a database](Client::database_copies).
+    RestoreCopy(&'a RestoreCopy),
 }
 
 /// A request that begins an operation on a node, a team or the whole site.
@@ -78,6 +81,7 @@ impl Client {
             DataRequest::Restore(restore) => APP_DATA_RESTORE.with(&[&app])?.json(restore),
             DataRequest::Import(import) => APP_BACKUP_IMPORT.with(&[&app])?.json(import),
             DataRequest::Recover(recover) => APP_DATA_RECOVER.with(&[&app])?.json(recover),
+            DataRequest::RestoreCopy(restore) => DATABASE_RESTORE_COPY.with(&[&app])?.json(restore),
             DataRequest::Undo => APP_DATA_UNDO.with(&[&app])?,
             DataRequest::Move(node) => APP_DATA_MOVE.with(&[&app])?.json(&Move { node }),
             DataRequest::UseCopy(copy) => APP_DATA_COPY_USE.with(&[&app, &copy])?,

@@ -68,6 +68,9 @@ pub struct Addon {
     /// The members of a replicated database, beginning with its service app.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<AddonMember>,
+    /// The member that runs the add-on's hook while the node of its service app is down.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub acting_member: Option<String>,
     /// The disk space that a managed server uses. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
@@ -83,7 +86,8 @@ pub struct AddonMember {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<u64>,
     /// `primary`, `synchronous` (a standby with every commit), `standby`, `detached` (it receives no log), `starting`,
-    /// `unknown` (it has stopped reporting) or `retired` (a former member).
+    /// `empty` (it has no data, and no primary to clone), `unknown` (it has stopped reporting) or `retired` (a former
+    /// member).
     pub role: String,
     /// How much of the primary's log a standby has yet to replay. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -91,6 +95,52 @@ pub struct AddonMember {
     /// The disk space that it uses. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
+}
+
+/// The copies of a managed PostgreSQL database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct DatabaseCopies {
+    /// The copies, beginning with the latest commit.
+    pub copies: Vec<DatabaseCopy>,
+}
+
+/// A directory with the files of a database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct DatabaseCopy {
+    /// The ID of the directory.
+    pub copy: String,
+    /// The app that the directory belongs to. It may no longer exist.
+    pub member: String,
+    /// The role of that member, `current` for a single server, `superseded` if other data has replaced this copy, or `forgotten`
+    /// for a member that the cluster's restored backup does not know.
+    pub role: String,
+    /// The ID of the node that has the directory.
+    pub node: u64,
+    /// The last timeline in its write-ahead log. Omitted if the node does not respond.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timeline: Option<u32>,
+    /// Where that log ends, such as `0/3000148`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub position: Option<String>,
+    /// The time of its last commit, if that is in the last 64 MiB of the log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_commit_at: Option<Time>,
+    /// Otherwise, a time after which it has no commit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_commit_before: Option<Time>,
+}
+
+/// Replaces an add-on's data with a copy of a database, on the node of that copy.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct RestoreCopy {
+    /// The ID of the copy.
+    pub copy: String,
+    /// The service app whose database has the copy. Requires permission to write that app. Default: this app.
+    pub from: Option<String>,
 }
 
 /// Makes a standby the primary.

@@ -237,7 +237,9 @@ fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, 
     if let Err(error) = options.check(query::get(view, id)?.as_ref(), &configuration(view, id)?.applied) {
         return refuse(Refusal::Option(error));
     }
-    check_service_app_is_reachable(view, id)?;
+    if !(options.is_replicated() && has_acting_primary(view, id)?) {
+        check_service_app_is_reachable(view, id)?;
+    }
     let options = Box::new(options.clone());
     Ok(vec![
         requested,
@@ -248,7 +250,14 @@ fn configure(view: &dyn View, id: &Id, options: &Options) -> Result<Vec<Event>, 
     ])
 }
 
-/// A replicated database works without its service app, but only that can apply a change.
+fn has_acting_primary(view: &dyn View, id: &Id) -> Result<bool, Stop<Refusal>> {
+    let Some(service) = query::get(view, id)?.and_then(|it| it.service) else {
+        return Ok(false);
+    };
+    Ok(replication::acting_member(view, &service.app)? != service.app)
+}
+
+/// A change that may dissolve a replicated database continues with the data of its service app.
 fn check_service_app_is_reachable(view: &dyn View, id: &Id) -> Result<(), Stop<Refusal>> {
     if let Some(group) = replication::get(view, id)?.and_then(|row| row.group)
         && data::get(view, group.service())?.is_some_and(|data| data.waiting_since.is_some())

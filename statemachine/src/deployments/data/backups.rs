@@ -71,7 +71,7 @@ impl Backups {
             .is_some_and(|restoring| !restoring.is_loaded)
     }
 
-    fn next_number(&self) -> u64 {
+    pub(super) fn next_number(&self) -> u64 {
         self.kept.last().map_or(1, |last| last.number + 1)
     }
 

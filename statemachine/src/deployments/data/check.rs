@@ -124,7 +124,12 @@ fn backup_rules(backups: &Backups, row: &Directories) -> [(bool, &'static str); 
         .and_then(|it| it.backup);
     let needs_stop = matches!(
         row.operation,
-        Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Revert { .. })
+        Some(
+            Operation::SaveCopy(_)
+                | Operation::Unpack { .. }
+                | Operation::Switch { .. }
+                | Operation::Revert { .. }
+        )
     );
     [
         (

@@ -84,6 +84,7 @@ impl Properties for Command {
                     | DirectoryCommand::Cancel { .. }
                     | DirectoryCommand::Archive(_)
                     | DirectoryCommand::Upgrade { .. }
+                    | DirectoryCommand::RestoreCopy { .. }
                     | DirectoryCommand::AddBackup {
                         layout: Layout::LocatedBase { .. },
                         ..
@@ -107,7 +108,9 @@ impl Needs for Command {
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
             }
             Command::Directories { app, command } if command.is_of_user() => {
-                if let DirectoryCommand::Recover { source, .. } = command {
+                if let DirectoryCommand::Recover { source, .. }
+                | DirectoryCommand::RestoreCopy { holder: source, .. } = command
+                {
                     need(Verb::Write, Kind::App, Objects::named(&source.0));
                 }
                 need(Verb::Write, Kind::App, Objects::named(&app.0));
@@ -209,8 +212,8 @@ pub enum Refusal {
     )]
     NoPrimary { app: Name },
     #[error(
-        "cannot undo: the former data of `{app}` may lack commits that the retired member `{member}` has; see \"Recover a retired \
-         member\" in the replication guide. To return to a copy without those commits, use `onward app data use`"
+        "cannot undo: the former data of `{app}` may lack commits that the retired member `{member}` has; compare the copies with \
+         `onward addon copies`, and choose one with `onward addon restore --copy`"
     )]
     UndoIncomplete { app: Name, member: Name },
     #[error("the data of app `{app}` belongs to its group; run this command on app `{group}`")]
@@ -233,6 +236,12 @@ pub enum Refusal {
          `onward addon set --archive-budget`"
     )]
     ArchiveFull { app: Name },
+    #[error(
+        "cannot restore this copy, because a running database uses it; copy its data with `onward addon copy` instead"
+    )]
+    CopyServes,
+    #[error("cannot restore this copy, because agent {node} is too old to save it; upgrade the agent first")]
+    CopyOnOldAgent { node: NodeId },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -168,7 +168,7 @@ pub struct Previous {
 }
 
 /// The steps by which other data replaces an app's data: `Unpack`, `Switch`, `Trial` and, if the app does not start, `Revert`.
-/// An import, and a restore on an external server, have only `Load`.
+/// An import, and a restore on an external server, have only `Load`. A restore from a copy begins with `SaveCopy`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Operation {
     /// The app stops, and a node unpacks a backup into a new directory.
@@ -194,6 +194,8 @@ pub enum Operation {
         reason: StartFailure,
     },
     Load(Load),
+    /// The app stops, and a node saves a directory as the backup to unpack.
+    SaveCopy(super::DatabaseCopy),
 }
 
 /// Where the data from before the last restore is.
@@ -201,6 +203,10 @@ pub enum Operation {
 pub enum Undo {
     Directory(Uuid),
     Backup(u64),
+    /// The directory of another member of a replicated database. That of the service app lacked commits, or was lost.
+    Member(Uuid),
+    /// A directory of a database with all commits of its time. The retired members are from an earlier restore.
+    AfterRetirement(Uuid),
 }
 
 /// The directories of one app. The row outlives the app, as they do.
@@ -270,6 +276,18 @@ impl Directory {
     pub fn id(&self) -> Uuid {
         self.observed.identity.id
     }
+
+    /// Whether it has data that an app could continue with.
+    pub fn is_usable(&self) -> bool {
+        !self.observed.is_empty
+            && self.order != Some(Order::Delete)
+            && !matches!(self.observed.kind, Kind::Temporary { .. })
+    }
+
+    /// For a directory that a restore on the node `home` has replaced. Its own node or its disk may have been lost.
+    pub(crate) fn is_known_to_exist(&self, home: Option<NodeId>) -> bool {
+        !self.observed.is_empty && (self.observed.kind == Kind::SetAside || Some(self.node) == home)
+    }
 }
 
 impl Directories {
@@ -280,14 +298,22 @@ impl Directories {
     /// The copy to which an undo returns.
     pub fn undo_copy(&self) -> Option<&Directory> {
         match self.undo? {
-            Undo::Directory(id) => self.copy(id),
-            Undo::Backup(_) => None,
+            Undo::Directory(id) | Undo::AfterRetirement(id) => self.copy(id),
+            Undo::Backup(_) | Undo::Member(_) => None,
         }
     }
 
     pub fn load(&self) -> Option<&Load> {
         match &self.operation {
             Some(Operation::Load(load)) => Some(load),
+            _ => None,
+        }
+    }
+
+    /// The directory that a node is saving for the restore in progress.
+    pub fn saved_copy(&self) -> Option<&super::DatabaseCopy> {
+        match &self.operation {
+            Some(Operation::SaveCopy(copy)) => Some(copy),
             _ => None,
         }
     }

@@ -137,6 +137,12 @@ pub enum DirectoryCommand {
         change: Box<super::VersionChange>,
         instance: Revision,
     },
+    /// Restore a directory that `holder` has of the database whose service app is `source`. From feature level 13 on.
+    RestoreCopy {
+        source: apps::Name,
+        holder: apps::Name,
+        id: Uuid,
+    },
 }
 
 impl DirectoryCommand {
@@ -161,6 +167,7 @@ impl DirectoryCommand {
                 | Import { .. }
                 | Verify { .. }
                 | Recover { .. }
+                | RestoreCopy { .. }
                 | AskForFullBackup
                 | Cancel { .. }
                 | Archive(ArchiveCommand::SetBudget { .. } | ArchiveCommand::Expire)
@@ -241,6 +248,11 @@ impl Draft<'_> {
                 target,
                 node,
             } => self.begin_recovery(source, target, node),
+            DirectoryCommand::RestoreCopy {
+                ref source,
+                ref holder,
+                id,
+            } => self.restore_copy(source, holder, id),
             DirectoryCommand::Rebuild => self.rebuild(),
             DirectoryCommand::ChooseNode { since, node } => self.choose_node(since, node),
             DirectoryCommand::Cancel { operation } => self.cancel(operation),

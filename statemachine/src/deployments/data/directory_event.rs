@@ -175,7 +175,8 @@ pub(super) fn evolve(
             }
             if matches!(
                 **operation,
-                Operation::Unpack { .. }
+                Operation::SaveCopy(_)
+                    | Operation::Unpack { .. }
                     | Operation::Switch {
                         purpose: Purpose::Use,
                         ..

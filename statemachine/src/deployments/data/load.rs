@@ -80,7 +80,7 @@ impl Draft<'_> {
 
     pub(super) fn request_load(&mut self, source: LoadSource, saves: bool) -> Verdict {
         // The request must not wait, or it would overwrite the database at some later time.
-        if self.data.is_none() || self.serving()?.active.is_empty() {
+        if self.data.is_none() || !self.runs_hooks()? {
             return self.refuse(|app| Refusal::NotRunning { app });
         }
         let step = if saves {

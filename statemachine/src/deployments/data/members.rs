@@ -1,13 +1,14 @@
 //! The rules for the directories of a replicated database, of which each member has one.
 
 use super::draft::{Draft, Verdict};
-use super::{DirectoryEvent, Event, Refusal, backups, directories, get, needed_nodes};
+use super::{DirectoryEvent, Event, Identity, Refusal, Undo, backups, directories, get, needed_nodes};
 use crate::core::{Fault, NodeId, View};
 use crate::deployments::addons::replication::{self, Group};
 use crate::deployments::apps::Name;
 use crate::deployments::{addons, instances};
 use crate::log::system;
 use std::collections::BTreeSet;
+use uuid::Uuid;
 
 /// The nodes that a member must avoid.
 pub fn nodes_of_other_members(view: &dyn View, group: &Group, app: &Name) -> Result<BTreeSet<NodeId>, Fault> {
@@ -55,15 +56,62 @@ impl Draft<'_> {
         Ok(replication::working_group(self.view, &self.app)?.map(|(_, group)| group))
     }
 
-    /// Only the service app's directory is kept for an undo, so it must have every commit, unless the database is down anyway.
+    /// An undo returns to the service app's directory, so a restore waits until that has every commit. It does not wait if the
+    /// database is down anyway, or if the primary acts for the service app.
     pub(super) fn check_may_leave_group(&self) -> Verdict {
         match self.group()? {
             Some(group) if *group.service() != self.app => self.refuse(|app| Refusal::IsMember { app }),
-            Some(group) if group.is_led() && !group.is_in_sync(&self.app) => {
+            Some(group)
+                if group.is_led() && !group.is_in_sync(&self.app) && self.acting_member()? == self.app =>
+            {
                 self.refuse(|app| Refusal::MemberBehind { app })
             }
             _ => Ok(()),
         }
+    }
+
+    pub(super) fn acting_member(&self) -> Result<Name, Fault> {
+        replication::acting_member(self.view, &self.app)
+    }
+
+    /// Whether a replica can run the add-on's hook.
+    pub(super) fn runs_hooks(&self) -> Result<bool, Fault> {
+        let serving = instances::serving(self.view, &self.acting_member()?)?;
+        Ok(serving.is_some_and(|it| !it.active.is_empty()))
+    }
+
+    /// How a database with members, present or retired, can return to every commit from before a restore. The service app's
+    /// `previous` directory may lack some. It is also `replaced`, unless it was chosen again.
+    pub(super) fn undo_with_all_commits(
+        &self,
+        previous: Option<Identity>,
+        replaced: Option<Identity>,
+    ) -> Result<Option<Undo>, Fault> {
+        let home = self.data.as_ref().map(|data| data.node);
+        let own = previous.and_then(|it| self.row.copy(it.id));
+        if let Some((_, group)) = replication::group_of(self.view, &self.app)?
+            && !replication::is_superseded(self.view, &group)?
+            && !(group.is_in_sync(&self.app) && own.is_some_and(|it| it.is_known_to_exist(home)))
+        {
+            return Ok(self.synchronous_copy(&group)?.map(Undo::Member));
+        }
+        if member_ahead(self.view, &self.app)?.is_none() {
+            return Ok(None);
+        }
+        Ok(replaced.map(|it| Undo::AfterRetirement(it.id)))
+    }
+
+    /// The directory of an available member other than the service app that has every commit.
+    fn synchronous_copy(&self, group: &Group) -> Result<Option<Uuid>, Fault> {
+        for member in group.members[1..].iter().filter(|it| group.is_in_sync(it)) {
+            let row = directories(self.view, member)?;
+            if !replication::is_absent(self.view, member)?
+                && let Some(current) = row.current.filter(|_| row.problem().is_none())
+            {
+                return Ok(Some(current.id));
+            }
+        }
+        Ok(None)
     }
 
     pub(super) fn check_is_free_of_members(&self, node: NodeId) -> Verdict {

@@ -18,6 +18,7 @@ mod archive;
 mod backups;
 mod check;
 mod command;
+mod copies;
 mod coverage;
 mod directories;
 mod directory_command;
@@ -52,6 +53,7 @@ pub use backups::{
 pub use check::broken_rules;
 pub(crate) use check::check;
 pub use command::{Command, Refusal, Reply, decide};
+pub use copies::{DatabaseCopy, copy_holders, is_sibling};
 pub use coverage::Coverage;
 pub use directories::*;
 pub use directory_command::DirectoryCommand;

@@ -39,7 +39,12 @@ impl Draft<'_> {
             BackupCommand::Fail { .. } => {
                 let is_prepared = matches!(
                     self.row.operation,
-                    Some(Operation::Unpack { .. } | Operation::Switch { .. } | Operation::Load(_))
+                    Some(
+                        Operation::SaveCopy(_)
+                            | Operation::Unpack { .. }
+                            | Operation::Switch { .. }
+                            | Operation::Load(_)
+                    )
                 );
                 let is_reverting = matches!(self.row.operation, Some(Operation::Revert { .. }));
                 if is_reverting || !self.decide_as_before(command)? {
@@ -214,7 +219,7 @@ impl Draft<'_> {
                 to: None,
                 is_installing: false,
             });
-            self.commit(purpose, self.row.current);
+            self.commit(purpose, self.row.current)?;
         }
         Ok(())
     }
@@ -240,6 +245,9 @@ impl Draft<'_> {
     }
 
     pub(super) fn add_backup(&mut self, command: &BackupCommand, layout: &Layout) -> Verdict {
+        if self.row.saved_copy().is_some() {
+            return self.copy_saved(command);
+        }
         let is_import = matches!(command, BackupCommand::Import { .. });
         if is_import && self.row.load().is_some() {
             return self.refuse(|app| Refusal::Busy { app });

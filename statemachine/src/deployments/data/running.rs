@@ -24,6 +24,7 @@ pub(super) fn requested(command: &Command) -> Option<Kind> {
             DirectoryCommand::AskForFullBackup => Kind::Backup,
             DirectoryCommand::Verify { .. } => Kind::Verification,
             DirectoryCommand::Recover { .. } => Kind::Recovery,
+            DirectoryCommand::RestoreCopy { .. } => Kind::Restore,
             DirectoryCommand::Undo => Kind::Undo,
             DirectoryCommand::FailOver { .. } => Kind::Failover,
             DirectoryCommand::Use { .. } => Kind::Switch,
@@ -93,6 +94,7 @@ pub fn progress(view: &dyn View, app: &Name, id: Id) -> Result<Option<Progress>,
 
 fn step(operation: &Operation, backups: &Backups) -> Step {
     match operation {
+        Operation::SaveCopy(_) => Step::Saving,
         Operation::Unpack { .. } if backups.asked.is_some() => Step::Saving,
         Operation::Unpack { .. } => Step::Unpacking,
         Operation::Switch { .. } => Step::Switching,

@@ -48,6 +48,8 @@ pub enum TaskFiles {
         target: Option<Millis>,
     },
     ExpiredWal,
+    /// The backup is of this directory, instead of the app's own. From feature level 13 on.
+    Copy(super::DatabaseCopy),
 }
 
 impl TaskFiles {
@@ -57,7 +59,7 @@ impl TaskFiles {
                 *index == digest || packs.iter().any(|(pack, _)| *pack == digest)
             }
             TaskFiles::Wal { batches, .. } => batches.contains(&digest),
-            TaskFiles::None | TaskFiles::ExpiredWal => false,
+            TaskFiles::None | TaskFiles::ExpiredWal | TaskFiles::Copy(_) => false,
         }
     }
 }
@@ -79,6 +81,9 @@ pub fn with_sizes(
 
 pub fn task_files(view: &dyn View, app: &Name) -> Result<TaskFiles, Fault> {
     let row = directories(view, app)?;
+    if let Some(copy) = row.saved_copy() {
+        return Ok(TaskFiles::Copy(copy.clone()));
+    }
     if let (Some(replay), Some(Operation::Unpack { .. })) = (row.replay, row.operation) {
         let found = batches(view, &replay.source, replay.first, replay.last)?;
         if found.len() as u64 != replay.batches {

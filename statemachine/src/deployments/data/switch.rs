@@ -56,7 +56,7 @@ impl Draft<'_> {
             purpose, previous, ..
         }) = self.row.operation.clone()
         {
-            self.commit(purpose, previous.identity);
+            self.commit(purpose, previous.identity)?;
         }
         Ok(())
     }
@@ -117,10 +117,7 @@ impl Draft<'_> {
 
     pub(super) fn usable_copy(&self, id: Uuid) -> Verdict<Directory> {
         let copy = self.copy(id)?;
-        if copy.observed.is_empty
-            || copy.order == Some(Order::Delete)
-            || matches!(copy.observed.kind, Kind::Temporary { .. })
-        {
+        if !copy.is_usable() {
             return self.refuse(|app| Refusal::CopyUnusable { app });
         }
         Ok(copy)
@@ -134,7 +131,10 @@ impl Draft<'_> {
     pub(super) fn undo(&mut self) -> Verdict {
         // The backup that precedes an import has all data of its time.
         if self.row.operation.is_none()
-            && !matches!(self.row.undo, Some(Undo::Backup(_)))
+            && !matches!(
+                self.row.undo,
+                Some(Undo::Backup(_) | Undo::Member(_) | Undo::AfterRetirement(_))
+            )
             && let Some(member) = super::member_ahead(self.view, &self.app)?
         {
             return self.refuse(|app| Refusal::UndoIncomplete { app, member });
@@ -155,7 +155,7 @@ impl Draft<'_> {
                 self.abandon(Failure::Canceled);
                 Ok(())
             }
-            (None, Some(Undo::Directory(id))) if self.row.copy(id).is_some() => {
+            (None, Some(Undo::Directory(id) | Undo::AfterRetirement(id))) if self.row.copy(id).is_some() => {
                 self.reject_upload(self.row.origin);
                 self.use_copy(id)
             }
@@ -167,6 +167,7 @@ impl Draft<'_> {
                     self.begin_restore(Some(backup), None)
                 }
             }
+            (None, Some(Undo::Member(id))) => self.undo_with_member(id),
             (None, _) => self.refuse(|app| Refusal::NothingToUndo { app }),
         }
     }
@@ -221,7 +222,7 @@ impl Draft<'_> {
                     });
                 }
                 self.record_backups(BackupEvent::Resumed);
-                self.commit(purpose, None);
+                self.commit(purpose, None)?;
             }
             Some(Operation::Revert {
                 previous,
@@ -305,13 +306,13 @@ impl Draft<'_> {
                 if is_awaited {
                     self.record_backups(BackupEvent::Resumed);
                 }
-                self.commit(purpose, previous.identity);
+                self.commit(purpose, previous.identity)?;
             }
         }
         Ok(())
     }
 
-    pub(super) fn commit(&mut self, purpose: Purpose, previous: Option<Identity>) {
+    pub(super) fn commit(&mut self, purpose: Purpose, previous: Option<Identity>) -> Verdict {
         // The app is back on the directory with the writes that a failover had left behind.
         let home = self.data.as_ref().map(|data| data.node);
         if purpose == Purpose::Use && self.row.failover.is_some_and(|it| Some(it.node) == home) {
@@ -328,8 +329,13 @@ impl Draft<'_> {
             Purpose::Use => !self.row.is_current(previous.id),
             Purpose::Restore { .. } | Purpose::Failover { .. } => true,
         });
+        let undo = if purpose != Purpose::Move && self.has_level(SAFEGUARDS_FEATURE_LEVEL)? {
+            self.undo_with_all_commits(previous, replaced)?
+        } else {
+            None
+        };
         self.record(DirectoryEvent::Committed {
-            undo: replaced.map(|previous| Undo::Directory(previous.id)),
+            undo: undo.or(replaced.map(|previous| Undo::Directory(previous.id))),
             failover: match purpose {
                 Purpose::Failover { failover, .. } if !mutant::on(Mutant::FailoverWithoutAlarm) => {
                     Some(failover)
@@ -337,6 +343,7 @@ impl Draft<'_> {
                 _ => None,
             },
         });
+        Ok(())
     }
 
     pub(super) fn revert(&mut self, previous: &Previous, is_disposable: bool, reason: StartFailure) {

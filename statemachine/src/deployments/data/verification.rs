@@ -101,10 +101,7 @@ impl Draft<'_> {
         let Some(found) = self.backups.get(backup) else {
             return self.refuse(|app| Refusal::BackupNotFound { app });
         };
-        if !found.is_dump
-            || addons::served_by(self.view, &self.app)?.is_none()
-            || self.serving()?.active.is_empty()
-        {
+        if !found.is_dump || addons::served_by(self.view, &self.app)?.is_none() || !self.runs_hooks()? {
             return self.refuse(|app| Refusal::NotVerifiable { app });
         }
         if self.is_busy() {

@@ -5,11 +5,13 @@
 
 mod http;
 pub(crate) mod keys;
+mod lease;
 mod patroni;
 mod usage;
 
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{CallError, Freshness, Live, Members, NodeContext, Proposal};
+use onward_servers_ingress::databases::lease::SILENCE;
 use onward_statemachine::deployments::addons::replication::{self, Command, Entry, Group, Meaning, Value};
 use onward_statemachine::deployments::addons::{self, Id};
 use onward_statemachine::deployments::apps::Name;
@@ -24,6 +26,8 @@ pub(crate) use usage::Sizes;
 
 const ACTOR: &str = "applier:databases@{node}";
 const DEADLINE_MS: u64 = 3_000;
+/// The time between passes while the lease of a primary has recently been missed.
+const ALERT_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What the leader knows about the keys of a group beyond the log. Its lock orders the group's requests and expiries.
 type Memory = Arc<tokio::sync::Mutex<BTreeMap<String, Latest>>>;
@@ -42,6 +46,7 @@ pub struct Store {
     memories: Mutex<BTreeMap<Revision, Memory>>,
     /// The WAL position that each member last reported to this leader.
     positions: Mutex<BTreeMap<Name, u64>>,
+    grants: Mutex<lease::Grants>,
     groups: Live<BTreeMap<Name, Group>>,
     /// By service app.
     sizes: Live<BTreeMap<Name, u64>>,
@@ -59,10 +64,12 @@ impl Store {
             members,
             memories: Mutex::default(),
             positions: Mutex::default(),
+            grants: Mutex::new(lease::Grants::new(0)),
             groups: Live::default(),
             sizes: Live::default(),
         });
         http::serve(&store);
+        lease::serve(&store);
         usage::serve(&store);
         store
     }
@@ -137,9 +144,42 @@ impl Store {
         }
         Ok(modified)
     }
+
+    /// Returns whether a primary may be about to fall silent.
+    async fn depose_silent_primaries(&self, groups: &BTreeMap<Name, (Id, Group)>) -> Result<bool, CallError> {
+        let mut is_alert = false;
+        let mut checks = Vec::new();
+        for (id, group) in groups
+            .values()
+            .filter(|(_, group)| group.is_strict && group.is_led())
+        {
+            let unrenewed_for = self.unrenewed_for(group);
+            is_alert |= (SILENCE / 3..2 * SILENCE).contains(&unrenewed_for.min(self.grants().age()));
+            if unrenewed_for >= SILENCE {
+                checks.push(self.depose_if_silent(id, group));
+            }
+        }
+        futures::future::try_join_all(checks).await?;
+        Ok(is_alert)
+    }
+
+    async fn depose_if_silent(&self, id: &Id, group: &Group) -> Result<(), CallError> {
+        if !self.is_primary_silent(group).await {
+            return Ok(());
+        }
+        for (key, entry) in &group.keys {
+            if let Meaning::Leader(member) | Meaning::Member(member, _) = &entry.value.meaning
+                && group.leader() == Some(member)
+            {
+                let (key, expect) = (key.clone(), entry.modified);
+                self.propose(id, Command::Expire { key, expect }).await?;
+            }
+        }
+        Ok(())
+    }
 }
 
-/// Deletes the keys that their members have stopped renewing.
+/// Deletes the keys that their members have stopped renewing, and those of a primary whose node is silent.
 pub(crate) struct Expiry {
     store: Arc<Store>,
     groups: PerApp<(Id, Group)>,
@@ -187,6 +227,7 @@ impl Applier for Expiry {
         let healthy_since = self.healthy_since.take().unwrap_or_else(Instant::now);
         self.healthy_since = pass.status.healthy.then_some(healthy_since);
         let attentive_for = healthy_since.elapsed().min(pass.led_for.unwrap_or_default());
+        let is_alert = store.depose_silent_primaries(groups).await?;
         for (id, group) in groups.values().filter(|_| attentive_for > patroni::TTL) {
             let memory = store.memory(group.formed);
             let memory = memory.lock().await;
@@ -205,10 +246,15 @@ impl Applier for Expiry {
                 }
             }
         }
-        Ok(Next::new(match groups.len() {
+        let next = Next::new(match groups.len() {
             0 => "no replicated databases".to_owned(),
             count => format!("monitoring {count} replicated databases"),
-        }))
+        });
+        Ok(if is_alert {
+            next.after(ALERT_INTERVAL)
+        } else {
+            next
+        })
     }
 
     fn step_down(&mut self) {

@@ -67,16 +67,21 @@ pub(super) fn in_server(directory: &Directory, name: &str) -> io::Result<Option<
     Ok(segment.zip(Some(content)))
 }
 
+/// Whether the server has not written to a file under this name yet.
+pub(super) fn is_recycled(directory: &Directory, name: &str) -> io::Result<bool> {
+    match directory.open(name)? {
+        Some(file) => Ok(position(name, file)?.is_none()),
+        None => Ok(true),
+    }
+}
+
 /// The newest WAL file that the server in a data directory has written to.
 pub fn newest(data: &Path) -> io::Result<Option<Segment>> {
     let Some(directory) = Directory::find(data, WAL_DIRECTORY)? else {
         return Ok(None);
     };
     for name in directory.names()?.iter().rev() {
-        if Position::parse(0, name).is_some()
-            && let Some(file) = directory.open(name)?
-            && position(name, file)?.is_some()
-        {
+        if Position::parse(0, name).is_some() && !is_recycled(&directory, name)? {
             return Ok(in_server(&directory, name)?.map(|(segment, _)| segment));
         }
     }

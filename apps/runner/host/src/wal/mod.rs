@@ -4,9 +4,13 @@
 
 mod batch;
 mod files;
+mod physical;
+mod records;
 
 pub use batch::{Batch, has_spooled};
 pub use files::{end_of_base, in_batch, newest};
+pub use physical::{pack_server, wrap_server};
+pub use records::end;
 
 use crate::snapshot::open;
 use onward_statemachine::Millis;

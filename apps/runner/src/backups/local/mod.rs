@@ -20,7 +20,7 @@ use onward_runner_host::data::{Content, Store};
 use onward_runner_host::wal::{self, Batch};
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::{Position, Segment, WalBatch};
+use onward_statemachine::deployments::data::{DatabaseCopy, Position, Segment, WalBatch};
 use onward_statemachine::files::Digest;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -92,6 +92,22 @@ impl Copier for LocalCopier {
                 digest,
                 size,
                 incremental: packed.incremental,
+            })
+        })
+    }
+
+    fn pack_copy<'a>(
+        &'a self,
+        app: &'a Name,
+        copy: &'a DatabaseCopy,
+        paused: Writers,
+    ) -> Copying<'a, Archive> {
+        Box::pin(async move {
+            let (digest, size) = self.add(&self.pack_database(app, copy, paused).await?).await?;
+            Ok(Archive {
+                digest,
+                size,
+                incremental: None,
             })
         })
     }

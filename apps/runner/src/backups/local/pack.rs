@@ -1,5 +1,6 @@
 //! Copies a data directory into the files of a backup, within the app's quota.
 
+use super::frozen::Thaw;
 use super::{DUMP, LocalCopier, blocking};
 use crate::backups::{Writers, report, task_files};
 use crate::scratch::TempFile;
@@ -8,8 +9,9 @@ use crate::{BackupQuota, Link, Report};
 use onward_node::Files;
 use onward_runner_host::incremental::{ChunkIndex, PackStore, Writer};
 use onward_runner_host::snapshot::{self, Pause};
+use onward_runner_host::wal;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::data::TaskFiles;
+use onward_statemachine::deployments::data::{DatabaseCopy, TaskFiles};
 use onward_statemachine::files::Digest;
 use std::io;
 use std::path::Path;
@@ -81,6 +83,43 @@ impl Drop for Uploads {
 }
 
 impl LocalCopier {
+    /// Returns a function for a blocking thread, which pauses the writers.
+    fn freezer(&self, app: &Name, paused: Writers) -> impl Fn() -> io::Result<Thaw> + use<> {
+        let (app, frozen) = (app.clone(), self.frozen.clone());
+        let (drivers, runtime) = (Arc::clone(&self.drivers), Handle::current());
+        move || runtime.block_on(frozen.freeze(&app, &drivers, &paused))
+    }
+
+    async fn quota(&self, app: &Name) -> Result<BackupQuota, String> {
+        let limit = self.settings.get().limits.backup_bytes;
+        let quota = self.link.backup_quota(app.clone(), limit).await;
+        quota.map_err(|error| error.to_string())
+    }
+
+    pub(super) async fn pack_database(
+        &self,
+        app: &Name,
+        copy: &DatabaseCopy,
+        paused: Writers,
+    ) -> Result<TempFile, String> {
+        let freeze = self.freezer(&copy.holder, paused);
+        let quota = self.quota(app).await?;
+        let (store, copy) = (self.store.clone(), copy.clone());
+        let (server, file) = (self.scratch.file(), self.scratch.file());
+        blocking(move || {
+            let find = || {
+                let mut all = store.directories(&copy.holder)?.into_iter();
+                let found = all.find(|it| it.identity().is_some_and(|it| it.id == copy.id));
+                found.ok_or_else(|| io::Error::other("the copy no longer exists"))
+            };
+            wal::pack_server(&find()?.path, &server.0, &|bytes| quota.check(bytes), freeze)?;
+            // A deletion in the meantime would have left out some files.
+            wal::wrap_server(&find()?.path, &copy.database, &server.0, &file.0)?;
+            Ok(file)
+        })
+        .await
+    }
+
     /// A dump is a new file each time, and usually compressed, so it is stored whole.
     pub(super) async fn pack_files(
         &self,
@@ -95,20 +134,9 @@ impl LocalCopier {
             .parent()
             .filter(|_| !paused.replicas.is_empty())
             .map(Path::to_owned);
-        let freeze = {
-            let (app, frozen, drivers, runtime) = (
-                app.clone(),
-                self.frozen.clone(),
-                Arc::clone(&self.drivers),
-                runtime.clone(),
-            );
-            move || runtime.block_on(frozen.freeze(&app, &drivers, &paused))
-        };
+        let freeze = self.freezer(app, paused);
         let file = self.scratch.file();
-        let quota = self
-            .link
-            .backup_quota(app.clone(), self.settings.get().limits.backup_bytes);
-        let quota = quota.await.map_err(|error| error.to_string())?;
+        let quota = self.quota(app).await?;
         if is_dump || !self.data.has_identities(&self.link.assignment()) {
             return blocking(move || {
                 snapshot::pack(

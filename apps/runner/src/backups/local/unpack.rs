@@ -21,7 +21,7 @@ fn unpack_files(
     let open = || File::open(fetch(backup.digest)?);
     let is_uploaded = backup.node == data::UPLOADED;
     match files {
-        TaskFiles::None => snapshot::unpack(open, to, is_uploaded),
+        TaskFiles::None | TaskFiles::Copy(_) => snapshot::unpack(open, to, is_uploaded),
         TaskFiles::Incremental { packs, .. } => {
             let open_pack = |number: u32| {
                 File::open(fetch(

@@ -218,6 +218,13 @@ fn write(
     if (elects || key == SYNC) && query::is_frozen(view, group)? {
         return refuse(Refusal::Busy);
     }
+    // A former primary that has not noticed its successor yet must not begin to commit without it.
+    if let Some(Meaning::InSync(members)) = value.map(|it| &it.meaning)
+        && group.leader().is_none_or(|leader| !members.contains(leader))
+        && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
+    {
+        return refuse(Refusal::Outdated);
+    }
     if let Some(Meaning::Leader(member)) = value.map(|it| &it.meaning)
         && query::is_behind_archive(view, group, member)?
     {

@@ -3,8 +3,9 @@ use super::types::*;
 use crate::core::{Fault, Millis, NodeId, Range, View};
 use crate::deployments::addons::{self, Id};
 use crate::deployments::apps::Name;
-use crate::deployments::data::{self, Operation, Purpose};
-use crate::deployments::nodes;
+use crate::deployments::data::{self, Operation, Problem, Purpose};
+use crate::deployments::{agents, nodes};
+use crate::log::system;
 
 /// How long a reboot or an upgrade waits for a database. One that stays broken must not hold up the site.
 const PATIENCE_MS: u64 = 600_000;
@@ -41,13 +42,17 @@ pub fn is_redundant(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     Ok(group.is_in_sync(service) && (!is_superseded(view, group)? || has_former_data(view, service)?))
 }
 
+/// Whether a directory of the service app still has every commit of a retired member. It may have lost its data since they parted.
+pub fn is_still_redundant(view: &dyn View, service: &Name, member: &Retired) -> Result<bool, Fault> {
+    let is_replaced = data::directories(view, service)?.replaced > member.after;
+    Ok(member.is_redundant && (!is_replaced || has_former_data(view, service)?))
+}
+
 /// Whether the directory that a restore has replaced is known to exist. It is not if its node or its disk was lost.
 fn has_former_data(view: &dyn View, service: &Name) -> Result<bool, Fault> {
     let home = data::get(view, service)?.map(|data| data.node);
     let row = data::directories(view, service)?;
-    Ok(row.undo_copy().is_some_and(|copy| {
-        !copy.observed.is_empty && (copy.observed.kind == data::Kind::SetAside || Some(copy.node) == home)
-    }))
+    Ok(row.undo_copy().is_some_and(|copy| copy.is_known_to_exist(home)))
 }
 
 /// Whether the service app has left the group for other data, or is trying to. It returns if that fails.
@@ -59,7 +64,7 @@ pub fn is_frozen(view: &dyn View, group: &Group) -> Result<bool, Fault> {
             | Operation::Switch { purpose, .. }
             | Operation::Trial { purpose, .. },
         ) => purpose != Purpose::Move,
-        Some(Operation::Revert { .. }) => true,
+        Some(Operation::SaveCopy(_) | Operation::Revert { .. }) => true,
         Some(Operation::Load(_)) | None => false,
     };
     Ok(is_replacing || row.replaced > group.formed)
@@ -73,6 +78,49 @@ pub fn is_behind_archive(view: &dyn View, group: &Group, member: &Name) -> Resul
     };
     let row = data::directories(view, group.service())?;
     Ok(row.growing_chain().is_some_and(|it| it.first < report.modified))
+}
+
+/// Whether the primary's node relays its responses only under a lease, which allows a quick failover. Until a commit requires a
+/// standby, only Patroni's timer keeps two primaries apart.
+pub fn needs_lease(view: &dyn View, group: &Group) -> Result<bool, Fault> {
+    for member in &group.members {
+        if let Some(data) = data::get(view, member)?
+            && agents::get(view, data.node)?.is_some_and(|it| it.predates_level_13())
+        {
+            return Ok(false);
+        }
+    }
+    Ok(group.is_strict && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL)
+}
+
+/// Whether a member's node is down, and has been for long enough that nothing should wait for it.
+pub fn is_absent(view: &dyn View, member: &Name) -> Result<bool, Fault> {
+    Ok(data::get(view, member)?.is_some_and(|it| it.waiting_since.is_some()))
+}
+
+/// Whether a member has no data, and no primary from which it could be cloned. Until a group is strict, its service app
+/// has the alarms of a single server.
+pub fn is_empty(view: &dyn View, group: &Group, member: &Name) -> Result<bool, Fault> {
+    if group.is_led() || !group.is_strict {
+        return Ok(false);
+    }
+    let problem = data::directories(view, member)?.shown_problem();
+    let is_lost = matches!(problem, Some(Problem::Missing | Problem::Empty));
+    Ok(is_lost || group.is_uninitialized(member))
+}
+
+/// The app in whose replica the hooks of an app run. While a service app is absent, that is the primary.
+pub fn acting_member(view: &dyn View, app: &Name) -> Result<Name, Fault> {
+    if is_absent(view, app)?
+        && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
+        && let Some((_, group)) = working_group(view, app)?
+        && let Some(primary) = group
+            .leader()
+            .filter(|_| group.service() == app && group.is_led())
+    {
+        return Ok(primary.clone());
+    }
+    Ok(app.clone())
 }
 
 /// A standby that can take over now, and that `accepts` with its node.

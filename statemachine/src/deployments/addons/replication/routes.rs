@@ -18,7 +18,7 @@ pub enum Port {
     Patroni,
     /// Of the service app: any standby, or else the primary.
     Standbys,
-    /// Of the service app: the group's keys, on the leader.
+    /// Of the service app: the group's keys, on the leader. It lists the members if the primary [needs a lease](query::needs_lease).
     Store,
 }
 
@@ -40,6 +40,11 @@ impl Port {
 
     pub fn has_name(self, name: &Name) -> bool {
         name.0.ends_with(self.suffix())
+    }
+
+    /// The app whose port has this name.
+    pub fn owner(self, name: &Name) -> Option<Name> {
+        Some(Name(name.0.strip_suffix(self.suffix())?.to_owned()))
     }
 }
 
@@ -131,6 +136,10 @@ pub fn routes(view: &dyn View, app: &Name, mut own: AppRoutes) -> Result<Vec<(Na
                 (Port::Standbys, None) => replicas(view, [app])?,
                 _ if !is_member => continue,
                 (Port::Postgres | Port::Patroni, _) => live_replicas(view, app)?,
+                (Port::Store, Some(group)) if query::needs_lease(view, group)? => {
+                    let members = group.members.iter().map(|member| live_replicas(view, member));
+                    members.collect::<Result<Vec<_>, _>>()?.concat()
+                }
                 (Port::Store, _) => Vec::new(),
             };
             all.push((port.of(app), routes));

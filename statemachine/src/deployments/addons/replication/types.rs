@@ -129,6 +129,14 @@ impl Group {
         })
     }
 
+    /// Whether a member's Patroni reports that it has no data directory.
+    pub(super) fn is_uninitialized(&self, member: &Name) -> bool {
+        self.keys.values().any(|Entry { value, .. }| {
+            matches!(&value.meaning, Meaning::Member(name, _) if name == member)
+                && value.text.contains(r#""role":"uninitialized""#)
+        })
+    }
+
     /// Whether a member has every acknowledged commit.
     pub fn is_in_sync(&self, member: &Name) -> bool {
         match self.meaning(SYNC) {

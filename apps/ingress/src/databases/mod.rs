@@ -1,5 +1,10 @@
 //! What the connections to a replicated database need beyond those to an app.
 
+mod gate;
+pub mod lease;
+
+pub(crate) use gate::Gate;
+
 use crate::routes::{Endpoint, Routes};
 use onward_node::{Members, Stream};
 use onward_statemachine::NodeId;
@@ -27,12 +32,16 @@ pub(crate) fn patroni(endpoint: &Endpoint) -> (&str, u16) {
 }
 
 /// Tries all servers at once, because a paused one would take a whole timeout.
-pub(crate) async fn connect_to_store(members: &Arc<dyn Members>, servers: Vec<NodeId>) -> io::Result<Stream> {
+pub(crate) async fn connect_to_leader(
+    members: &Arc<dyn Members>,
+    servers: Vec<NodeId>,
+    service: &'static str,
+) -> io::Result<Stream> {
     let mut attempts = JoinSet::new();
     for server in servers {
         let members = Arc::clone(members);
         attempts.spawn(async move {
-            let mut stream = members.connect(server, STORE_SERVICE).await?;
+            let mut stream = members.connect(server, service).await?;
             stream.read_u8().await.map(|_| stream)
         });
     }
