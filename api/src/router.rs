@@ -127,6 +127,7 @@ pub(crate) fn routes() -> Routes {
         document::routes,
         deployments::addon_copies::routes,
         deployments::addon_members::routes,
+        deployments::addon_shares::routes,
         deployments::addons::routes,
         deployments::addresses::routes,
         deployments::backups::routes,

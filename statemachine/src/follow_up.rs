@@ -31,7 +31,17 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
             id,
             report: addons::Report::Ensured { .. },
             ..
-        }) if addons::deploys_when_ready(view, id)? => release(view, &id.app).map(Vec::from_iter),
+        }) if addons::deploys_when_ready(view, id)? => {
+            let mut commands = Vec::from_iter(release(view, &id.app)?);
+            for (app, _) in addons::shares_of(view, id)? {
+                commands.extend(release_user(view, id, &app)?);
+            }
+            Ok(commands)
+        }
+        Command::Addons(addons::Command::Share { id, app, access }) => Ok(Vec::from_iter(match access {
+            Some(_) => release(view, app)?,
+            None => release_user(view, id, app)?,
+        })),
         // The archive may have commits that the promoted member lacks. They stay recoverable in a period of their own.
         Command::Addons(addons::Command::Replication {
             id,
@@ -88,6 +98,14 @@ fn end_stranded_replicas(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fa
         })
     };
     Ok(active.filter(|it| it.node == data.node).map(end).collect())
+}
+
+/// As [`release`], if the app gets the variables of this add-on. Whoever changes the add-on may have no other permission for the app.
+fn release_user(view: &dyn View, id: &addons::Id, app: &Name) -> Result<Option<Command>, Fault> {
+    if *app == id.app || addons::used_by(view, app)?.iter().all(|(it, ..)| it != id) {
+        return Ok(None);
+    }
+    release(view, app)
 }
 
 /// Rolls out the code that serves, if any does.

@@ -437,3 +437,5 @@ pub const WAL_FLUSHES: u8 = 0xd7;
 pub const DATA_VERSIONS: u8 = 0xd8;
 /// What is wrong with the server of each add-on, by (app, kind).
 pub const ADDON_OUTAGES: u8 = 0xd9;
+/// The add-ons of other apps that each app uses, by (app, kind).
+pub const ADDON_SHARES: u8 = 0xda;

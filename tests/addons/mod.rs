@@ -9,4 +9,5 @@ mod options;
 pub mod postgres;
 mod recovery;
 pub mod replicas;
+mod sharing;
 mod upgrade;

@@ -1,6 +1,6 @@
 //! `/v1/addons` and `/v1/apps/{app}/addons`: the databases and other services of apps.
 
-use super::{addon_members, addon_names};
+use super::{addon_members, addon_names, addon_shares};
 use crate::convert::{Convert, ConvertFrom, time};
 use crate::server::access::Kind;
 use crate::server::answer::Answer;
@@ -45,6 +45,8 @@ codes!(addons::Refusal {
     Option => 400 "addon_option",
     /// The add-on is not replicated, or its members cannot make this change now.
     Replication => 409 "addon_replication",
+    /// The add-on cannot be shared with that app.
+    Share => 409 "addon_share",
 });
 
 endpoints! {
@@ -307,6 +309,7 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         verified_at: directories.last_verified().map(|(_, it)| time(it.at)),
         recoverable: super::backups::recoverable(&directories).pop(),
         members: addon_members::members(view, &id)?,
+        shared_with: addon_shares::list(view, &id)?,
         size_bytes: None,
         stuck,
         health,
@@ -514,6 +517,7 @@ impl ConvertFrom<addons::Event> for Event {
             addons::Event::HealthChanged {
                 outage: Some(outage), ..
             } => ("unhealthy", Some(outage.symptom.to_string())),
+            addons::Event::Shared { app, access, .. } => addon_shares::describe(app, access),
             addons::Event::Restored { .. } => ("restored", None),
         };
         Event::Addon {

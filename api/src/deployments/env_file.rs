@@ -32,15 +32,18 @@ async fn parse(app: App, Path(name): Path<String>, Json(EnvFile { text }): Json<
         let Some(row) = apps::get(view, &name)? else {
             return Ok(None);
         };
-        let addons = addons::of_app(view, &name)?;
+        let addons = addons::used_by(view, &name)?;
         variables.retain(|variable, _| {
             let own = row.spec.env.get(variable);
             let origin = if let Some(secret) = own.and_then(|value| value.secret()) {
                 format!("secret `{secret}`")
-            } else if let Some((id, _)) = addons
-                .iter()
-                .find(|(_, addon)| own.is_none() && addon.variables.contains(variable))
-            {
+            } else if let Some((id, ..)) = addons.iter().rfind(|(_, addon, access)| {
+                own.is_none()
+                    && addon
+                        .variables
+                        .iter()
+                        .any(|it| access.rename(it).as_ref() == Some(variable))
+            }) {
                 format!("add-on {}", id.kind)
             } else {
                 return true;

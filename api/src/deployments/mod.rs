@@ -3,6 +3,7 @@
 pub(crate) mod addon_copies;
 pub(crate) mod addon_members;
 pub(crate) mod addon_names;
+pub(crate) mod addon_shares;
 pub(crate) mod addons;
 pub(crate) mod addresses;
 pub(crate) mod agents;

@@ -417,7 +417,8 @@ fn read_agent_needs(view: &dyn View, name: &Name, next: &apps::Spec, app: &mut A
     let started = released.as_ref().unwrap_or(next);
     app.needs_current_agent = started.needs_current_agent() || crate::addons::archives(started);
     // An outdated agent cannot find the primary of a replicated database.
-    for (id, _) in addons::of_app(view, name)? {
+    let own = addons::of_app(view, name)?.into_iter().map(|(id, _)| id);
+    for id in own.chain(addons::shared_with(view, name)?.into_iter().map(|(id, _)| id)) {
         app.needs_current_agent |= addons::replication::get(view, &id)?.is_some_and(|it| it.group.is_some());
     }
     if let Some(node) = app.backups.restoring.as_ref().and_then(|it| it.node)

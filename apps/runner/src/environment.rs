@@ -4,6 +4,7 @@
 //! team's policies are therefore applied there, whatever asked for the process.
 
 use crate::Link;
+use crate::addon_references;
 use crate::disk_guard::Writers;
 use crate::failure::Failure;
 use crate::platform::Platform;
@@ -145,6 +146,7 @@ impl Environment {
             }
             env.extend(address_variables(&other, address.as_ref(), port));
         }
+        let mut provided = BTreeMap::new();
         if self
             .link
             .assignment()
@@ -153,13 +155,15 @@ impl Environment {
             .is_none_or(|entry| entry.uses_addons)
         {
             let addons = self.link.addon_variables(app.clone(), address, reader.clone());
-            env.extend(addons.await.map_err(Failure::transient)?);
+            provided = addons.await.map_err(Failure::transient)?;
         }
+        let own = addon_references::expand(&spec.env, &provided).map_err(Failure::permanent)?;
+        env.extend(provided);
         // On a node of an earlier release, spooled WAL would fill the disk.
         if self.link.assignment().serves_addon(app) && self.platform.has_directories() {
             env.insert("ADDON_NODE_ARCHIVES".to_owned(), "yes".to_owned());
         }
-        env.extend(self.unsealed(app, &spec.env, reader).await?);
+        env.extend(self.unsealed(app, &own, reader).await?);
         Ok((env, user))
     }
 

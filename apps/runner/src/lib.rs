@@ -7,6 +7,7 @@
 //! An assignment may be stale. Reports are therefore fenced, and the runner gets a linearizable confirmation before
 //! it renews a lease, stops an instance that is missing from the assignment, or removes or replaces files.
 
+mod addon_references;
 mod addons;
 mod artifacts;
 mod assignment;

@@ -120,6 +120,7 @@ declare! {
     ADDON_LIST = GET "/v1/addons";
     ADDON_ADD = PUT "/v1/apps/{app}/addons/{addon}";
     ADDON_UPGRADE = POST "/v1/apps/{app}/addons/{addon}/upgrade";
+    ADDON_SHARE = POST "/v1/apps/{app}/addons/{addon}/share";
     ADDON_ROTATE_PASSWORD = POST "/v1/apps/{app}/addons/{addon}/rotate-password";
     ADDON_PROMOTE = POST "/v1/apps/{app}/addons/{addon}/promote";
     ADDON_SWITCH_OVER = POST "/v1/apps/{app}/addons/{addon}/switchover";

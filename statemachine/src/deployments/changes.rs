@@ -81,6 +81,7 @@ impl Affected {
             Event::Teams(_) | Event::Recovery(_) | Event::Addons(addons::Event::Removed { .. }) => {
                 self.is_everything = true;
             }
+            Event::Addons(addons::Event::Shared { app, .. }) => drop(self.apps.insert(app.clone())),
             Event::Addons(event) => drop(self.addon_owners.insert(event.app().clone())),
             _ => {
                 if let Some(app) = app_of(event).filter(|app| !self.apps.contains(app)) {

@@ -7,7 +7,7 @@ use onward_node::{CallError, Unsealed};
 use onward_runner::{AddonReadiness, private_name};
 use onward_runner_drivers::process::STOPS_CHILDREN;
 use onward_statemachine::deployments::addons::replication::{self, Port};
-use onward_statemachine::deployments::addons::{self, Id, Refusal, Service, State};
+use onward_statemachine::deployments::addons::{self, Access, Id, Refusal, Service, State};
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::{data, instances};
 use onward_statemachine::{Fault, Revision, View, recovery};
@@ -114,8 +114,8 @@ pub(crate) fn readiness(
 
 /// Where the add-on variables of an app come from.
 pub(crate) enum Sources {
-    /// Its add-ons, newest first, so that an older add-on keeps a variable that two of them set.
-    Owner(Vec<Service>),
+    /// The add-ons that it uses. A later one overrides the variables of an earlier one.
+    Owner(Vec<(Service, Access)>),
     /// It runs this add-on, which is at this private port.
     Service(Service, Option<u16>, Role),
 }
@@ -201,17 +201,16 @@ impl Sources {
             }
             return Ok(Sources::Service(service, port, role));
         }
-        let mut rows = addons::of_app(view, app)?;
-        rows.retain(|(_, row)| !row.is_removing() && !row.variables.is_empty());
-        rows.sort_by_key(|(_, row)| std::cmp::Reverse(row.created));
+        let used = addons::used_by(view, app)?.into_iter();
         Ok(Sources::Owner(
-            rows.into_iter().filter_map(|(_, row)| row.service).collect(),
+            used.filter_map(|(_, row, access)| Some((row.service?, access)))
+                .collect(),
         ))
     }
 
     pub(crate) fn secrets(&self) -> Vec<String> {
         match self {
-            Sources::Owner(services) => services.iter().map(Service::secret).collect(),
+            Sources::Owner(services) => services.iter().map(|(service, _)| service.secret()).collect(),
             Sources::Service(service, ..) => vec![service.secret()],
         }
     }
@@ -229,9 +228,12 @@ impl Sources {
         let mut env = BTreeMap::new();
         match self {
             Sources::Owner(services) => {
-                for service in services {
+                for (service, access) in services {
                     let name = private_name(&service.app);
-                    let variables = credentials(service)?.variables;
+                    let all = credentials(service)?.variables.into_iter();
+                    let variables = Vec::from_iter(
+                        all.filter_map(|(variable, value)| Some((access.rename(&variable)?, value))),
+                    );
                     // An app that starts without them may fall back to another database.
                     if variables.is_empty() {
                         return Err(CallError::transient("an add-on is getting a new password"));

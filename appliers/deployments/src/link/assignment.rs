@@ -158,7 +158,9 @@ pub(crate) fn catalog_entry(view: &dyn View, name: &Name, app: &App) -> Result<C
         private_port: instances::private_ports_of(view, name)?.map(|ports| ports.port),
         is_restoring: app.backups.holds_app(),
         serves_addon,
-        uses_addons: serves_addon || !addons::of_app(view, name)?.is_empty(),
+        uses_addons: serves_addon
+            || !addons::of_app(view, name)?.is_empty()
+            || !addons::shared_with(view, name)?.is_empty(),
         has_data: app.data.is_some(),
     })
 }

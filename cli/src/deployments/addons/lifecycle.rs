@@ -334,11 +334,14 @@ pub(super) async fn remove(session: &mut Session<'_>, arguments: Remove) -> Resu
     let Target { app, kind } = &target;
     let addon = target.get(&session.client).await?;
     let verb = if permanent { "permanently delete" } else { "delete" };
-    let what = if abandon && addon.external {
+    let mut what = if abandon && addon.external {
         format!("forget {target} and {verb} its backups, leaving its data on the external server")
     } else {
         format!("{verb} {target} with all its data and backups")
     };
+    if let Some(users) = super::share::users(&addon) {
+        what += &format!(", although it is shared with {users}");
+    }
     session.output.confirm(&what, yes)?;
     let requested = if permanent {
         session

@@ -10,6 +10,7 @@ mod password;
 mod patroni;
 mod restore;
 mod schedule;
+mod share;
 mod upgrade;
 
 pub(crate) use dumps::{create_from_dump, save_dump};
@@ -58,7 +59,16 @@ commands! {
             "addon set shop postgres --unset max_connections",
         ])]
         Set(lifecycle::Set) => lifecycle::set,
-        /// Change the password of an add-on, and deploy its app with the new one
+        /// Let another app of the same team use an add-on
+        ///
+        /// That app gets the add-on's variables, and is deployed again. `addon list -o wide` shows the apps.
+        #[command(after_help = examples![
+            "addon share shop postgres admin",
+            "addon share shop postgres reports --read-only",
+            "addon share shop postgres reports --revoke",
+        ])]
+        Share(share::Share) => share::share,
+        /// Change the password of an add-on, and deploy its apps with the new one
         ///
         /// A managed server restarts. The app cannot open new connections until its deploy has finished.
         #[command(after_help = examples!["addon rotate-password shop postgres"])]
@@ -396,6 +406,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 "OPTIONS",
                 "RECOVERABLE",
                 "SIZE",
+                "SHARED WITH",
             ],
         );
         for addon in &listed.value.addons {
@@ -421,6 +432,7 @@ async fn list(session: &mut Session<'_>, List { app }: List) -> Result {
                 Cell::from(options::describe(&addon.options)),
                 Cell::maybe(addon.recoverable.as_ref().map(backups::describe_period)),
                 Cell::maybe(addon.size_bytes.map(size)),
+                Cell::maybe(share::users(addon)),
             ]);
         }
         table

@@ -312,3 +312,12 @@ pub async fn rotate_password(call: &Call) -> Done {
         .propose(Command::Addons(addons::Command::RotatePassword { id }))
         .await
 }
+
+pub async fn share(call: &Call) -> Done {
+    let command = addons::Command::Share {
+        id: workloads::database(),
+        app: Name(call.pick(["wiki", "wiki-next", "notes", "blog"])?.to_owned()),
+        access: (!call.choice.is_multiple_of(3)).then_some(addons::Access::ReadWrite),
+    };
+    call.api.propose(Command::Addons(command)).await
+}

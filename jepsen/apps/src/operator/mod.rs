@@ -128,6 +128,7 @@ actions![
     data::promote Database 1,
     data::upgrade Database 3,
     data::rotate_password Database 1,
+    data::share Database 1,
     nodes::drain Host 1,
     nodes::evacuate Host 2,
     nodes::resume Site 3,

@@ -106,6 +106,19 @@ async fn fix(site: &Site<'_>, alarm: &Value, waited: Duration) -> anyhow::Result
                 .await
                 .is_ok());
     }
+    // The restore that has retired a member was meant to discard its latest commits.
+    if message.contains("the retired member") {
+        let copies = site.managed().command("copies");
+        let listed = site.run(&format!("{copies} -o json")).await.json();
+        for copy in items(&listed["copies"])
+            .iter()
+            .filter(|it| it["role"] == "retired")
+        {
+            site.run(&format!("{copies} --delete {} --yes", text(&copy["copy"])))
+                .await;
+        }
+        return Ok(true);
+    }
     // A replaced member's machine has returned. The ledger finds any record that only its copy has.
     for member in site.members(site.managed(), "").await?.iter().skip(1) {
         let line = format!("app data acknowledge {}", member.name);

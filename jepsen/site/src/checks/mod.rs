@@ -20,6 +20,8 @@ const CONVERGENCE: Duration = Duration::from_secs(30);
 pub enum Check {
     /// Every acknowledged record is present, unless the operator confirmed its loss or an alarm stated it.
     Records,
+    /// A read returns every record that was acknowledged before it began.
+    Reads,
     /// A command had the effect that it reported.
     Effects,
     /// Every listed backup restores.
@@ -87,6 +89,32 @@ pub async fn records(site: &Site<'_>, store: &Store, patience: Duration) -> anyh
             violation(Check::Records, format!("{} {problem}", store.name))
         );
         pause(300).await;
+    }
+}
+
+/// Reads a store again and again during `work`, which must not replace its data. A read may fail, but not be stale.
+pub async fn reading<T>(
+    site: &Site<'_>,
+    store: &Store,
+    work: impl Future<Output = anyhow::Result<T>>,
+) -> anyhow::Result<T> {
+    let read_forever = async {
+        loop {
+            let required = store.ledger.borrow().required();
+            if let Ok(present) = store.read(site).await
+                && let Some(missing) = required.difference(&present).next()
+            {
+                return violation(
+                    Check::Reads,
+                    format!("a read of {} lacks record {missing}", store.name),
+                );
+            }
+            pause(300).await;
+        }
+    };
+    tokio::select! {
+        result = work => result,
+        stale = read_forever => Err(stale.into()),
     }
 }
 

@@ -40,6 +40,7 @@ mod force_switch;
 mod hang_database;
 mod import;
 mod lose_node;
+mod member_down;
 mod move_data;
 pub mod push;
 mod recover;
@@ -74,6 +75,7 @@ operations![
     hang_database,
     import,
     lose_node,
+    member_down,
     move_data,
     push,
     recover,

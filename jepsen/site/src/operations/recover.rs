@@ -10,7 +10,7 @@ use rand::RngExt;
 /// A time by the database's clock, and what a recovery to it must contain.
 pub struct Moment {
     pub time: String,
-    contents: Snapshot,
+    pub contents: Snapshot,
 }
 
 pub async fn run(site: &Site<'_>, random: Random) -> anyhow::Result<()> {

@@ -27,12 +27,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
     recover::query(site, app, BULK_LOAD).await?;
     moments.push(recover::note_moment(site, app).await?);
     fail_over::run(site, Random::from_rng(&mut random)).await?;
-    let has_standbys = async || {
-        site.members(app, "synchronous")
-            .await
-            .is_ok_and(|it| it.len() == 2)
-    };
-    site.expect("the database has its standbys", has_standbys).await?;
+    fail_over::whole(site).await?;
     let last = recover::note_moment(site, app).await?;
 
     let time = |value: &Value| DateTime::parse_from_rfc3339(&text(value)).ok();

@@ -1,11 +1,13 @@
 //! Add-ons, for clients.
 
 use crate::endpoints::{
-    ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_PROMOTE, ADDON_REMOVE, ADDON_SWITCH_OVER, ADDON_UPGRADE,
-    DATABASE_COPIES,
+    ADDON_ADD, ADDON_CONFIGURE, ADDON_LIST, ADDON_PROMOTE, ADDON_REMOVE, ADDON_SHARE, ADDON_SWITCH_OVER,
+    ADDON_UPGRADE, DATABASE_COPIES,
 };
 use crate::transport::{Answer, Client, Done};
-use crate::wire::addons::{AddonOptions, Addons, DatabaseCopies, Promote, SwitchOver, UpgradeAddon};
+use crate::wire::addons::{
+    AddonOptions, Addons, DatabaseCopies, Promote, ShareAddon, SwitchOver, UpgradeAddon,
+};
 
 impl Client {
     /// Lists the add-ons of one app, or of all apps.
@@ -22,6 +24,11 @@ impl Client {
     /// Lists all copies of the database that a service app runs, for which the server queries their nodes.
     pub async fn database_copies(&self, app: &str) -> Answer<DatabaseCopies> {
         self.read(DATABASE_COPIES.with(&[&app])?).await
+    }
+
+    /// Changes another app's access to an add-on. The servers roll out that app if it has a release.
+    pub async fn addon_share(&self, app: &str, addon: &str, request: &ShareAddon) -> Done {
+        self.call(ADDON_SHARE.with(&[&app, &addon])?.json(request)).await
     }
 
     /// Starts to make a standby of a replicated add-on its primary.

@@ -68,12 +68,37 @@ pub struct Addon {
     /// The members of a replicated database, beginning with its service app.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub members: Vec<AddonMember>,
+    /// The other apps that get the add-on's variables, as long as they are in the same team.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared_with: BTreeMap<String, AddonAccess>,
     /// The member that runs the add-on's hook while the node of its service app is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acting_member: Option<String>,
     /// The disk space that a managed server uses. Requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
+}
+
+/// What another app may do with an add-on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum AddonAccess {
+    /// It gets the same variables as the owner.
+    ReadWrite,
+    /// It gets the variables of the read-only user, such as `DATABASE_READ_ONLY_URL` under the name `DATABASE_URL`.
+    ReadOnly,
+}
+
+/// Changes another app's access to an add-on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct ShareAddon {
+    /// The other app. To grant access, you also need `write` permission for it.
+    pub app: String,
+    /// Omit this to revoke the access.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<AddonAccess>,
 }
 
 /// One server of a replicated database.

@@ -237,6 +237,7 @@ decoders! {
     access::Ticket,
     addons::AddonOptions,
     addons::Promote,
+    addons::ShareAddon,
     addons::RestoreCopy,
     addons::SwitchOver,
     addons::UpgradeAddon,

@@ -3,7 +3,7 @@ use super::types::*;
 use crate::core::{Fault, Range, View, Violation};
 use std::collections::BTreeMap;
 
-/// The index of service apps matches the add-ons, a ready add-on has a service, and an outage has an add-on.
+/// The index of service apps matches the add-ons, a ready add-on has a service, and an outage or a share has an add-on.
 pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<(), Fault> {
     let mut broken = |what: String| violations.push(Violation::new("addons", what));
     let mut expected = BTreeMap::new();
@@ -21,6 +21,11 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     for (key, _) in super::health::OUTAGES.list(view, &Range::all(), usize::MAX)? {
         if !ADDONS.contains(view, &key)? {
             broken(format!("the removed add-on {key:?} has an outage"));
+        }
+    }
+    for ((app, kind), share) in super::shares::SHARES.list(view, &Range::all(), usize::MAX)? {
+        if !ADDONS.contains(view, &(share.owner, kind))? {
+            broken(format!("app `{app}` uses a removed add-on"));
         }
     }
     let indexed = BTreeMap::from_iter(query::services(view)?);

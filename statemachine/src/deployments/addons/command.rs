@@ -1,7 +1,7 @@
 use super::types::*;
 use super::{
-    Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Outage, Upgrade, configuration, health,
-    lacks_replicas, query, replication,
+    Access, Event, OPTIONS_FEATURE_LEVEL, OptionError, Options, Outage, ShareError, Upgrade, configuration,
+    health, lacks_replicas, query, replication, shares,
 };
 use crate::access::{Kind, Needs, Objects, Verb};
 use crate::core::{
@@ -46,6 +46,12 @@ pub enum Command {
     RotatePassword { id: Id },
     /// The health checks have found an outage, or its end. From feature level 13 on.
     ReportHealth { id: Id, outage: Option<Outage> },
+    /// Give another app the add-on's variables, or with `None` no longer, and roll out that app. From feature level 13 on.
+    Share {
+        id: Id,
+        app: Name,
+        access: Option<Access>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -82,9 +88,10 @@ impl Properties for Command {
             | Command::Upgrade { .. } => DiskEffect::Grows,
             Command::Remove { .. } | Command::Report { .. } => DiskEffect::Frees,
             // A failover must work when the disks are nearly full.
-            Command::Replication { .. } | Command::RotatePassword { .. } | Command::ReportHealth { .. } => {
-                DiskEffect::Keeps
-            }
+            Command::Replication { .. }
+            | Command::RotatePassword { .. }
+            | Command::ReportHealth { .. }
+            | Command::Share { .. } => DiskEffect::Keeps,
         }
     }
 
@@ -92,6 +99,7 @@ impl Properties for Command {
         match self {
             Command::AddAndDeploy { .. } => crate::follow_up::FEATURE_LEVEL,
             Command::ReportHealth { .. }
+            | Command::Share { .. }
             | Command::Replication {
                 command: replication::Command::ReportBehind { .. },
                 ..
@@ -128,6 +136,12 @@ impl Needs for Command {
             | Command::Remove { id, .. } => {
                 need(Verb::Write, Kind::App, Objects::named(&id.app.0));
             }
+            Command::Share { id, app, access } => {
+                need(Verb::Write, Kind::App, Objects::named(&id.app.0));
+                if access.is_some() {
+                    need(Verb::Write, Kind::App, Objects::named(&app.0));
+                }
+            }
             Command::Report { .. } | Command::Replication { .. } | Command::ReportHealth { .. } => {
                 need(Verb::Write, Kind::Cluster, Objects::ONLY);
             }
@@ -163,6 +177,8 @@ pub enum Refusal {
     Option(OptionError),
     #[error(transparent)]
     Replication(replication::Refusal),
+    #[error("cannot share {id} with app `{app}`: {error}")]
+    Share { id: Id, app: Name, error: ShareError },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -190,6 +206,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         }],
         Command::RotatePassword { id } => rotate_password(view, id)?,
         Command::ReportHealth { id, outage } => report_health(view, id, outage.clone())?,
+        Command::Share { id, app, access } => shares::decide(view, id, app, *access)?,
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,

@@ -1,6 +1,6 @@
 use super::options::{CONFIGURATIONS, Options, configuration};
 use super::types::*;
-use super::{health, replication};
+use super::{health, replication, shares};
 use crate::core::{Context, Fault, Revision, Txn};
 use crate::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,12 @@ pub enum Event {
         id: Id,
         outage: Option<health::Outage>,
     },
+    /// With `None`, the app no longer uses the add-on.
+    Shared {
+        id: Id,
+        app: Name,
+        access: Option<shares::Access>,
+    },
 }
 
 impl Event {
@@ -90,6 +96,7 @@ impl Event {
             | Event::RotationRequested { id }
             | Event::RotationRefused { id }
             | Event::HealthChanged { id, .. }
+            | Event::Shared { id, .. }
             | Event::Removed { id } => id,
         }
     }
@@ -105,6 +112,10 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
     match event {
         Event::Replication { id, event } => return replication::evolve(txn, ctx, id, event),
         Event::HealthChanged { id, outage } => return health::record(txn, id, outage.as_ref()),
+        Event::Shared { id, app, access } => {
+            shares::record(txn, id, app, *access);
+            return Ok(());
+        }
         _ => {}
     }
     let key = event.id().key();
@@ -142,7 +153,8 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
         | Event::OptionsRefused { .. }
         | Event::UpgradeRequested { .. }
         | Event::Replication { .. }
-        | Event::HealthChanged { .. } => {}
+        | Event::HealthChanged { .. }
+        | Event::Shared { .. } => {}
         Event::Restored {
             id,
             row: former,
@@ -182,6 +194,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
                 SERVICES.delete(txn, &service.app);
             }
             ADDONS.delete(txn, &key);
+            shares::forget(txn, id)?;
             return health::record(txn, id, None);
         }
     }

@@ -10,7 +10,7 @@
 //! stays in the [trash](super::trash) for a period.
 //!
 //! Owns the `addons`, `addon services`, `addon deploys`, `addon options`, `addon outages`, `addon passwords`,
-//! `addon replication` and `restored addons` tables. Limit: [`ADDONS_MAX`].
+//! `addon replication`, `addon shares` and `restored addons` tables. Limit: [`ADDONS_MAX`].
 
 mod check;
 mod command;
@@ -20,6 +20,7 @@ mod options;
 mod password;
 mod query;
 pub mod replication;
+mod shares;
 mod types;
 
 pub(crate) use check::check;
@@ -35,5 +36,6 @@ pub use options::{
 pub use password::{Rotation, rotation};
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, has_variables, list, of_app, required, served_by, services};
+pub use shares::{Access, ShareError, shared_with, shares_of, used_by};
 pub(crate) use types::TABLES;
 pub use types::*;

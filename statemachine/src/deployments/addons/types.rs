@@ -108,4 +108,5 @@ pub(crate) const TABLES: Tables = &[
     &super::options::CONFIGURATIONS,
     &super::replication::REPLICATION,
     &super::health::OUTAGES,
+    &super::shares::SHARES,
 ];

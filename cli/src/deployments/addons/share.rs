@@ -1,0 +1,89 @@
+//! `onward addon share`.
+
+use super::Target;
+use super::lifecycle::{Waiting, follow_rollout, rollout_after};
+use crate::shell::{Failure, Result, Session, printable};
+use clap::Args;
+use onward_api_client::client::Consistency;
+use onward_api_client::wire::addons::{Addon, AddonAccess, ShareAddon};
+
+/// Arguments of `addon share`.
+#[derive(Debug, Args)]
+pub struct Share {
+    #[command(flatten)]
+    target: Target,
+    /// The app that is to use the add-on
+    other_app: String,
+    /// Give it only the read-only user of a managed PostgreSQL server
+    #[arg(long)]
+    read_only: bool,
+    /// Take the add-on's variables away from it
+    #[arg(long, conflicts_with = "read_only")]
+    revoke: bool,
+    #[command(flatten)]
+    waiting: Waiting,
+}
+
+pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result {
+    let Share {
+        target,
+        other_app,
+        read_only,
+        revoke,
+        waiting,
+    } = arguments;
+    let Target { app, kind } = &target;
+    let before = target.get(&session.client).await?.shared_with;
+    let mut request = ShareAddon::default();
+    request.app.clone_from(&other_app);
+    request.access = (!revoke).then_some(if read_only {
+        AddonAccess::ReadOnly
+    } else {
+        AddonAccess::ReadWrite
+    });
+    let done = session.client.addon_share(app, kind, &request).await?;
+    let client = session
+        .client
+        .clone()
+        .with_consistency(Consistency::AtLeast(done.revision));
+    let after = target.get(&client).await?.shared_with;
+    let other = printable(&other_app);
+    let mut message = match request.access {
+        None if before == after => {
+            return Err(Failure::Refused(format!(
+                "{target} is not shared with app {other}; see `onward addon list {app} -o wide`"
+            )));
+        }
+        None => format!("app {other} no longer gets the variables of {target}"),
+        Some(AddonAccess::ReadOnly) => format!("app {other} can read {target}"),
+        Some(AddonAccess::ReadWrite) => format!("app {other} can read and write {target}"),
+    };
+    let is_reduced = |(app, access)| {
+        after
+            .get(app)
+            .is_none_or(|it| it != access && *it == AddonAccess::ReadOnly)
+    };
+    if before.iter().any(is_reduced) {
+        message += &format!(
+            "\nits former password stays valid until you run `onward addon rotate-password {app} {kind}`"
+        );
+    }
+    // The app may have been deleted.
+    let rollout = rollout_after(&client, &other_app, done.revision - 1).await;
+    match rollout.ok().flatten().filter(|_| !waiting.no_wait) {
+        Some(rollout) => {
+            follow_rollout(session, (&other_app, rollout), done.revision, &message, &waiting).await
+        }
+        None => session.output.done(&done, |_| message.clone()),
+    }
+}
+
+/// The other apps that use an add-on, if any do.
+pub(super) fn users(addon: &Addon) -> Option<String> {
+    let describe = |(app, access): (&String, &AddonAccess)| match access {
+        AddonAccess::ReadOnly => format!("{} (read-only)", printable(app)),
+        AddonAccess::ReadWrite => printable(app).to_string(),
+    };
+    let apps = Vec::from_iter(addon.shared_with.iter().map(describe));
+    (!apps.is_empty()).then(|| apps.join(", "))
+}

@@ -1,0 +1,56 @@
+//! Other names for an add-on's variables, and other apps that use it.
+
+use super::postgres::sql;
+use crate::pushes::Clone;
+use crate::running::{json, told};
+use crate::support::{Cluster, eventually};
+
+/// The output of a shell command in the app `reports`, with its errors.
+fn in_reports(cluster: &Cluster, command: &str) -> String {
+    let output = cluster.cli(&["exec", "reports", "--", "sh", "-c", &format!("{command} 2>&1")]);
+    String::from_utf8_lossy(&output.stdout).trim().to_owned()
+}
+
+#[test]
+fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
+    let (cluster, clone) = (Cluster::start_with_keys(1), Clone::new());
+    told(&cluster, "addon add shop postgres");
+    sql(&cluster, "shop", "CREATE TABLE orders AS SELECT 7 AS id");
+    clone.git(&format!(
+        "remote add onward {}/git/reports",
+        cluster.nodes[0].http
+    ));
+    clone.git("push onward main");
+    let refusal = cluster.refusal(&["env", "set", "reports", "DSN={addon.DATABASE_URL}"]);
+    assert!(refusal.contains("the app has no add-on"), "{refusal}");
+
+    told(&cluster, "addon share shop postgres reports --read-only");
+    assert_eq!(
+        json(&cluster, "addon list shop")["addons"][0]["shared_with"]["reports"],
+        "read_only"
+    );
+    let query = |statement: &str| in_reports(&cluster, &format!(r#"psql -XAtq "$DSN" {statement}"#));
+    assert_eq!(query("-c 'TABLE orders'"), "7");
+    assert_eq!(in_reports(&cluster, "printenv PGPASSWORD"), "");
+    let insert = "-c 'SET default_transaction_read_only = off' -c 'INSERT INTO orders VALUES (8)'";
+    assert!(query(insert).contains("permission denied"), "{}", query(insert));
+
+    let former = in_reports(&cluster, "printenv DSN");
+    told(&cluster, "addon rotate-password shop postgres --yes");
+    eventually("the other app has the new password", || {
+        query("-c 'TABLE orders'") == "7"
+    });
+    let stale = in_reports(&cluster, &format!("psql -X '{former}' -c SELECT"));
+    assert!(stale.contains("password authentication failed"), "{stale}");
+
+    told(&cluster, "addon share shop postgres reports");
+    assert_eq!(query(insert), "");
+    assert_eq!(sql(&cluster, "shop", "SELECT sum(id) FROM orders"), "15");
+
+    told(&cluster, "env unset reports DSN");
+    let revoked = told(&cluster, "addon share shop postgres reports --revoke");
+    assert!(revoked.contains("rotate-password"), "{revoked}");
+    assert_eq!(in_reports(&cluster, "printenv DATABASE_URL"), "");
+    let refusal = cluster.refusal(&["addon", "share", "shop", "postgres", "reports", "--revoke"]);
+    assert!(refusal.contains("is not shared"), "{refusal}");
+}
