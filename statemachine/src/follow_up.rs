@@ -38,10 +38,9 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
             }
             Ok(commands)
         }
-        Command::Addons(addons::Command::Share { id, app, access }) => Ok(Vec::from_iter(match access {
-            Some(_) => release(view, app)?,
-            None => release_user(view, id, app)?,
-        })),
+        Command::Addons(addons::Command::Share {
+            app, access: Some(_), ..
+        }) => release(view, app).map(Vec::from_iter),
         // The archive may have commits that the promoted member lacks. They stay recoverable in a period of their own.
         Command::Addons(addons::Command::Replication {
             id,
@@ -102,7 +101,7 @@ fn end_stranded_replicas(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fa
 
 /// As [`release`], if the app gets the variables of this add-on. Whoever changes the add-on may have no other permission for the app.
 fn release_user(view: &dyn View, id: &addons::Id, app: &Name) -> Result<Option<Command>, Fault> {
-    if *app == id.app || addons::used_by(view, app)?.iter().all(|(it, ..)| it != id) {
+    if addons::used_by(view, app)?.iter().all(|(it, ..)| it != id) {
         return Ok(None);
     }
     release(view, app)

@@ -3,7 +3,7 @@
 use super::postgres::sql;
 use crate::pushes::Clone;
 use crate::running::{json, told};
-use crate::support::{Cluster, eventually};
+use crate::support::Cluster;
 
 /// The output of a shell command in the app `reports`, with its errors.
 fn in_reports(cluster: &Cluster, command: &str) -> String {
@@ -31,15 +31,18 @@ fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
     );
     let query = |statement: &str| in_reports(&cluster, &format!(r#"psql -XAtq "$DSN" {statement}"#));
     assert_eq!(query("-c 'TABLE orders'"), "7");
-    assert_eq!(in_reports(&cluster, "printenv PGPASSWORD"), "");
+    assert_eq!(
+        in_reports(&cluster, "psql -XAtc 'SELECT current_user'"),
+        "onward_reader"
+    );
+    let refusal = cluster.refusal(&["addon", "add", "reports", "postgres"]);
+    assert!(refusal.contains("--revoke"), "{refusal}");
     let insert = "-c 'SET default_transaction_read_only = off' -c 'INSERT INTO orders VALUES (8)'";
     assert!(query(insert).contains("permission denied"), "{}", query(insert));
 
     let former = in_reports(&cluster, "printenv DSN");
     told(&cluster, "addon rotate-password shop postgres --yes");
-    eventually("the other app has the new password", || {
-        query("-c 'TABLE orders'") == "7"
-    });
+    assert_eq!(query("-c 'TABLE orders'"), "7");
     let stale = in_reports(&cluster, &format!("psql -X '{former}' -c SELECT"));
     assert!(stale.contains("password authentication failed"), "{stale}");
 
@@ -47,10 +50,22 @@ fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
     assert_eq!(query(insert), "");
     assert_eq!(sql(&cluster, "shop", "SELECT sum(id) FROM orders"), "15");
 
-    told(&cluster, "env unset reports DSN");
-    let revoked = told(&cluster, "addon share shop postgres reports --revoke");
-    assert!(revoked.contains("rotate-password"), "{revoked}");
-    assert_eq!(in_reports(&cluster, "printenv DATABASE_URL"), "");
+    // A mistake in its variables keeps the app on its former release and password.
+    cluster.refusal(&["env", "set", "reports", "HOST_NAME={addon.PGHOTS}"]);
+    let refusal = cluster.refusal(&["addon", "rotate-password", "shop", "postgres", "--yes"]);
+    assert!(
+        refusal.contains("app reports may still have the old one"),
+        "{refusal}"
+    );
+    told(&cluster, "app restart reports");
+    assert_eq!(query(insert), "");
+
+    told(&cluster, "addon share shop postgres reports --revoke --yes");
+    assert!(
+        query(insert).contains("password authentication failed"),
+        "{}",
+        query(insert)
+    );
     let refusal = cluster.refusal(&["addon", "share", "shop", "postgres", "reports", "--revoke"]);
     assert!(refusal.contains("is not shared"), "{refusal}");
 }

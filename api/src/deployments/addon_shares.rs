@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 endpoints! {
     tag "deployments";
-    /// Give another app of the team the variables of an add-on, or revoke them, and deploy that app again
+    /// Give another app of the team the variables of an add-on, and deploy it; less access than before also changes the password
     ADDON_SHARE => share, Named(Write, App), writes, body<ShareAddon>, done;
 }
 

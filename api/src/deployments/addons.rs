@@ -47,6 +47,8 @@ codes!(addons::Refusal {
     Replication => 409 "addon_replication",
     /// The add-on cannot be shared with that app.
     Share => 409 "addon_share",
+    /// The app already uses such an add-on of another app.
+    UsesShared => 409 "addon_uses_shared",
 });
 
 endpoints! {

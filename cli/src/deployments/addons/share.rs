@@ -1,7 +1,7 @@
 //! `onward addon share`.
 
-use super::Target;
 use super::lifecycle::{Waiting, follow_rollout, rollout_after};
+use super::{Target, password};
 use crate::shell::{Failure, Result, Session, printable};
 use clap::Args;
 use onward_api_client::client::Consistency;
@@ -17,9 +17,12 @@ pub struct Share {
     /// Give it only the read-only user of a managed PostgreSQL server
     #[arg(long)]
     read_only: bool,
-    /// Take the add-on's variables away from it
+    /// End its access, which changes the add-on's password
     #[arg(long, conflicts_with = "read_only")]
     revoke: bool,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     waiting: Waiting,
 }
@@ -30,10 +33,21 @@ pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result
         other_app,
         read_only,
         revoke,
+        yes,
         waiting,
     } = arguments;
     let Target { app, kind } = &target;
     let before = target.get(&session.client).await?.shared_with;
+    let other = printable(&other_app);
+    if before
+        .get(&other_app)
+        .is_some_and(|it| revoke || (read_only && *it == AddonAccess::ReadWrite))
+    {
+        let what = format!(
+            "reduce the access of app {other}, which changes the password of {target} and interrupts all connections"
+        );
+        session.output.confirm(&what, yes)?;
+    }
     let mut request = ShareAddon::default();
     request.app.clone_from(&other_app);
     request.access = (!revoke).then_some(if read_only {
@@ -47,15 +61,14 @@ pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result
         .clone()
         .with_consistency(Consistency::AtLeast(done.revision));
     let after = target.get(&client).await?.shared_with;
-    let other = printable(&other_app);
-    let mut message = match request.access {
+    let message = match request.access {
         None if before == after => {
             return Err(Failure::Refused(format!(
                 "{target} is not shared with app {other}; see `onward addon list {app} -o wide`"
             )));
         }
-        None => format!("app {other} no longer gets the variables of {target}"),
-        Some(AddonAccess::ReadOnly) => format!("app {other} can read {target}"),
+        None => format!("app {other} has no access to {target}"),
+        Some(AddonAccess::ReadOnly) => format!("app {other} can only read {target}"),
         Some(AddonAccess::ReadWrite) => format!("app {other} can read and write {target}"),
     };
     let is_reduced = |(app, access)| {
@@ -64,13 +77,13 @@ pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result
             .is_none_or(|it| it != access && *it == AddonAccess::ReadOnly)
     };
     if before.iter().any(is_reduced) {
-        message += &format!(
-            "\nits former password stays valid until you run `onward addon rotate-password {app} {kind}`"
-        );
+        session
+            .output
+            .message(&format!("{message} once the password has changed"));
+        return password::follow(session, &target, done, &waiting).await;
     }
-    // The app may have been deleted.
-    let rollout = rollout_after(&client, &other_app, done.revision - 1).await;
-    match rollout.ok().flatten().filter(|_| !waiting.no_wait) {
+    let rollout = rollout_after(&client, &other_app, done.revision - 1).await?;
+    match rollout.filter(|_| !waiting.no_wait) {
         Some(rollout) => {
             follow_rollout(session, (&other_app, rollout), done.revision, &message, &waiting).await
         }

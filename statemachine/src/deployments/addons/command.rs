@@ -46,7 +46,8 @@ pub enum Command {
     RotatePassword { id: Id },
     /// The health checks have found an outage, or its end. From feature level 13 on.
     ReportHealth { id: Id, outage: Option<Outage> },
-    /// Give another app the add-on's variables, or with `None` no longer, and roll out that app. From feature level 13 on.
+    /// Give another app the add-on's variables, and roll it out. With less access than before, or with `None`, the add-on also gets a
+    /// new password. From feature level 13 on.
     Share {
         id: Id,
         app: Name,
@@ -179,6 +180,10 @@ pub enum Refusal {
     Replication(replication::Refusal),
     #[error("cannot share {id} with app `{app}`: {error}")]
     Share { id: Id, app: Name, error: ShareError },
+    #[error(
+        "cannot create {id}, because the app uses the one of app `{owner}`; first run `onward addon share {owner} {} {} --revoke`", id.kind, id.app
+    )]
+    UsesShared { id: Id, owner: Name },
 }
 
 fn refuse<T>(refusal: Refusal) -> Result<T, Stop<Refusal>> {
@@ -206,7 +211,7 @@ pub fn decide(view: &dyn View, _ctx: &Context, command: &Command) -> Decision<Ev
         }],
         Command::RotatePassword { id } => rotate_password(view, id)?,
         Command::ReportHealth { id, outage } => report_health(view, id, outage.clone())?,
-        Command::Share { id, app, access } => shares::decide(view, id, app, *access)?,
+        Command::Share { id, app, access } => share(view, id, app, *access)?,
         Command::Remove { id, abandon } => vec![remove(view, id, *abandon)?],
         Command::Report {
             id,
@@ -346,6 +351,15 @@ fn rotate_password(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
     Ok(vec![requested, Event::RotationRequested { id: id.clone() }])
 }
 
+/// An app keeps any access for as long as the password that it knows works.
+fn share(view: &dyn View, id: &Id, app: &Name, access: Option<Access>) -> Result<Vec<Event>, Stop<Refusal>> {
+    let mut events = shares::decide(view, id, app, access)?;
+    if shares::is_reduction(view, id, app, access)? {
+        events.extend(rotate_password(view, id)?);
+    }
+    Ok(events)
+}
+
 fn report_health(view: &dyn View, id: &Id, outage: Option<Outage>) -> Result<Vec<Event>, Stop<Refusal>> {
     if query::get(view, id)?.is_none() {
         return refuse(Refusal::NotFound { id: id.clone() });
@@ -392,7 +406,15 @@ fn add(view: &dyn View, id: &Id) -> Result<Event, Stop<Refusal>> {
         // A preview that has the name of a deleted app must not take that app's data with it.
         Some(addon) => is_preview &= addon.is_preview,
         None if query::of_app(view, &app)?.len() >= ADDONS_MAX => return refuse(Refusal::TooMany { app }),
-        None => {}
+        None => {
+            if let Some((shared, ..)) = shares::used_by(view, &app)?
+                .into_iter()
+                .find(|(it, ..)| it.kind == id.kind)
+            {
+                let (id, owner) = (id.clone(), shared.app);
+                return refuse(Refusal::UsesShared { id, owner });
+            }
+        }
     }
     Ok(Event::Requested {
         id: id.clone(),

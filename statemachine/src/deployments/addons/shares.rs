@@ -1,6 +1,6 @@
 //! The other apps that get the variables of an add-on.
 //!
-//! Like the add-on itself, a share outlives its app. It has no effect while the two apps are in different teams.
+//! A share ends with the add-on or the other app. It has no effect while the two apps are in different teams.
 
 use super::types::{Addon, Id};
 use super::{Event, Refusal, query};
@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 
 /// Marks the variables of an add-on's read-only user.
 const READ_ONLY: &str = "_READ_ONLY";
+/// The variables that are the same for every user.
+const ADDRESS: [&str; 3] = ["PGHOST", "PGPORT", "PGDATABASE"];
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Access {
@@ -23,6 +25,7 @@ impl Access {
     pub fn rename(self, variable: &str) -> Option<String> {
         match self {
             Access::ReadWrite => Some(variable.to_owned()),
+            Access::ReadOnly if ADDRESS.contains(&variable) => Some(variable.to_owned()),
             Access::ReadOnly => variable
                 .split_once(READ_ONLY)
                 .map(|(start, end)| [start, end].concat()),
@@ -40,11 +43,13 @@ pub(super) struct Share {
 pub enum ShareError {
     #[error("it is not ready")]
     NotReady,
+    #[error("that app owns it")]
+    Owner,
     #[error("that app is in another team")]
     OtherTeam,
     #[error("that app is a preview, a Compose project or the server of an add-on")]
     NotAnApp,
-    #[error("that app has or needs such an add-on of its own; remove that first")]
+    #[error("that app has or needs such an add-on of its own")]
     HasOwn,
     #[error("that app already uses such an add-on of app `{owner}`; revoke that first")]
     UsesAnother { owner: Name },
@@ -88,7 +93,7 @@ pub fn used_by(view: &dyn View, app: &Name) -> Result<Vec<(Id, Addon, Access)>, 
     Ok(used)
 }
 
-/// Why an app must not get the variables of another's add-on. The app may be a later one of the same name.
+/// Why an app must not get the variables of another's add-on.
 fn obstacle(view: &dyn View, id: &Id, app: &Name) -> Result<Option<ShareError>, Fault> {
     if teams::team_of(view, app)? != teams::team_of(view, &id.app)? {
         return Ok(Some(ShareError::OtherTeam));
@@ -123,7 +128,9 @@ pub(super) fn decide(
         return Err(Stop::Refuse(Refusal::AppNotFound { app }));
     };
     let mut own = query::of_app(view, &app)?.into_iter();
-    let error = if let Some(error) = obstacle(view, &id, &app)? {
+    let error = if app == id.app {
+        ShareError::Owner
+    } else if let Some(error) = obstacle(view, &id, &app)? {
         error
     } else if !addon.has_been_ready() || addon.is_removing() {
         ShareError::NotReady
@@ -131,7 +138,7 @@ pub(super) fn decide(
         ShareError::HasOwn
     } else if let Some(Share { owner, .. }) = present.filter(|it| it.owner != id.app) {
         ShareError::UsesAnother { owner }
-    } else if addon.variables.iter().all(|it| granted.rename(it).is_none()) {
+    } else if granted == Access::ReadOnly && !addon.variables.iter().any(|it| it.contains(READ_ONLY)) {
         ShareError::NoReadOnlyUser
     } else {
         return Ok(vec![Event::Shared { id, app, access }]);
@@ -145,6 +152,26 @@ pub(super) fn record(txn: &mut Txn<'_>, id: &Id, app: &Name, access: Option<Acce
         Some(access) => SHARES.put(txn, &key, &Share { owner, access }),
         None => SHARES.delete(txn, &key),
     }
+}
+
+/// Whether an app with the add-on's variables is to get less than it has.
+pub(super) fn is_reduction(
+    view: &dyn View,
+    id: &Id,
+    app: &Name,
+    access: Option<Access>,
+) -> Result<bool, Fault> {
+    let present = SHARES.get(view, &(app.clone(), id.kind.clone()))?;
+    let is_less = |it: Share| access != Some(it.access) && access != Some(Access::ReadWrite);
+    Ok(present.filter(|it| it.owner == id.app).is_some_and(is_less))
+}
+
+/// A later app of the same name must not get what was shared with this one.
+pub(crate) fn forget_user(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
+    for (id, _) in shared_with(txn, app)? {
+        record(txn, &id, app, None);
+    }
+    Ok(())
 }
 
 /// Ends all shares of an add-on.

@@ -55,6 +55,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
             crate::operations::forget(txn, name)?;
+            crate::deployments::addons::forget_user(txn, name)?;
             super::indexes::write_app(txn, name, None)
         }
     }
