@@ -40,7 +40,9 @@ fn is_due(planner: &mut Planner<'_>, at: Millis) -> bool {
 }
 
 fn alarms(planner: &mut Planner<'_>, Membership { id, group, empty, .. }: &Membership) {
-    if !group.is_strict || group.is_whole() || !is_due(planner, group.changed_at.plus(ALARM_AFTER_MS)) {
+    // A group that is still getting its first standby works without one, unless the cluster has been restored meanwhile.
+    let needs_standby = group.is_strict || group.is_orphaned();
+    if !needs_standby || group.is_whole() || !is_due(planner, group.changed_at.plus(ALARM_AFTER_MS)) {
         return;
     }
     planner.plan.alarms.push(AppAlarm::ReplicasMissing {
