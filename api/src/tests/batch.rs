@@ -32,6 +32,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Access.RevokeAllOf", "an administrator, on a route of its own"),
     ("Access.NoteAccess", "the server that grants the access"),
     ("Addons.RotatePassword", "a client, on a route of its own"),
+    ("Addons.Share", "a client, on a route of its own"),
     ("Pushes.RotateWebhook", "a client, on a route of its own"),
     ("Access.SetPassword", "an etcd client"),
     ("Access.GrantRole", "an etcd client"),
