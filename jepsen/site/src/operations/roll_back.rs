@@ -11,7 +11,7 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         return Ok(());
     };
     if random.random_bool(0.5) {
-        return undo_configuration(site, app, random.random()).await;
+        return undo_configuration(site, app, random).await;
     }
     let is_replaced = deploy(site, app, &mut random).await?.is_some();
     if is_replaced && site.attempt(&format!("rollback {}", app.name)).await?.is_ok() {
@@ -21,7 +21,8 @@ pub async fn run(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
 }
 
 /// A rollback restores a variable, and leaves the backup settings alone.
-async fn undo_configuration(site: &Site<'_>, app: &App, value: u32) -> anyhow::Result<()> {
+async fn undo_configuration(site: &Site<'_>, app: &App, mut random: Random) -> anyhow::Result<()> {
+    let value: u32 = random.random();
     let path = format!("apps/{}", app.name);
     let before = site.query(&path).await?;
     for line in [
@@ -29,7 +30,8 @@ async fn undo_configuration(site: &Site<'_>, app: &App, value: u32) -> anyhow::R
         format!("rollback {}", app.name),
     ] {
         if !site.attempt(&line).await?.is_ok() {
-            return Ok(());
+            // The alarm about a failed deploy lasts until the next one.
+            return deploy(site, app, &mut random).await.map(drop);
         }
     }
     let is_restored = async || {
