@@ -477,10 +477,14 @@ async fn assign(session: &mut Session<'_>, Assign { team, objects }: Assign) -> 
     let listed = objects.join(", ");
     let done = session.client.team_assign(&team, objects.clone()).await?;
     if let Ok(after) = session.client.team_get(&team).await {
-        for object in objects.iter().filter(|it| after.value.reserved.contains(it)) {
-            session
-                .output
-                .message(&format!("note: {object} does not exist; its name is reserved"));
+        for object in objects.iter().filter(|it| !after.value.objects.contains(it)) {
+            // For a member, a name that another team has is stored with the team's prefix.
+            let names = [object.clone(), object.replacen('/', &format!("/{team}--"), 1)];
+            if let Some(name) = names.iter().find(|it| after.value.reserved.contains(it)) {
+                session
+                    .output
+                    .message(&format!("note: {name} does not exist; its name is reserved"));
+            }
         }
     }
     session
