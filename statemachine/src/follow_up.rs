@@ -31,13 +31,7 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
             id,
             report: addons::Report::Ensured { .. },
             ..
-        }) if addons::deploys_when_ready(view, id)? => {
-            let mut commands = Vec::from_iter(release(view, &id.app)?);
-            for (app, _) in addons::shares_of(view, id)? {
-                commands.extend(release_user(view, id, &app)?);
-            }
-            Ok(commands)
-        }
+        }) if addons::deploys_when_ready(view, id)? => pass_on_variables(view, id),
         Command::Addons(addons::Command::Share {
             app, access: Some(_), ..
         }) => release(view, app).map(Vec::from_iter),
@@ -99,12 +93,32 @@ fn end_stranded_replicas(view: &dyn View, app: &Name) -> Result<Vec<Command>, Fa
     Ok(active.filter(|it| it.node == data.node).map(end).collect())
 }
 
-/// As [`release`], if the app gets the variables of this add-on. Whoever changes the add-on may have no other permission for the app.
-fn release_user(view: &dyn View, id: &addons::Id, app: &Name) -> Result<Option<Command>, Fault> {
-    if addons::used_by(view, app)?.iter().all(|(it, ..)| it != id) {
-        return Ok(None);
+/// Rolls out the apps that get the variables of an add-on. Whoever changes the add-on may have no other permission for them.
+fn pass_on_variables(view: &dyn View, id: &addons::Id) -> Result<Vec<Command>, Fault> {
+    let has_new_password = addons::rotation(view, id)?.requested.is_some();
+    let roll_out = if has_new_password { restart } else { release };
+    let mut commands = Vec::from_iter(roll_out(view, &id.app)?);
+    for (app, _) in addons::shares_of(view, id)? {
+        if addons::used_by(view, &app)?.iter().any(|(it, ..)| it == id) {
+            commands.extend(roll_out(view, &app)?);
+        }
     }
-    release(view, app)
+    Ok(commands)
+}
+
+/// Unlike a new release, a restart does not fail on a mistake in the configuration that is not deployed yet.
+fn restart(view: &dyn View, app: &Name) -> Result<Option<Command>, Fault> {
+    let serving = instances::serving(view, app)?.unwrap_or_default();
+    match serving.active.first() {
+        Some(active) if serving.rollout.is_none() => {
+            Ok(Some(Command::Instances(instances::Command::Restart {
+                app: app.clone(),
+                replaces: Some(active.ordinal),
+                reason: "an add-on has a new password".to_owned(),
+            })))
+        }
+        _ => release(view, app),
+    }
 }
 
 /// Rolls out the code that serves, if any does.

@@ -3,7 +3,7 @@
 use super::postgres::sql;
 use crate::pushes::Clone;
 use crate::running::{json, told};
-use crate::support::Cluster;
+use crate::support::{Cluster, eventually};
 
 /// The output of a shell command in the app `reports`, with its errors.
 fn in_reports(cluster: &Cluster, command: &str) -> String {
@@ -50,15 +50,11 @@ fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
     assert_eq!(query(insert), "");
     assert_eq!(sql(&cluster, "shop", "SELECT sum(id) FROM orders"), "15");
 
-    // A mistake in its variables keeps the app on its former release and password.
+    // A mistake in its variables keeps the app on its former release, which still gets a new password.
     cluster.refusal(&["env", "set", "reports", "HOST_NAME={addon.PGHOTS}"]);
-    let refusal = cluster.refusal(&["addon", "rotate-password", "shop", "postgres", "--yes"]);
-    assert!(
-        refusal.contains("app reports may still have the old one"),
-        "{refusal}"
-    );
-    told(&cluster, "app restart reports");
+    told(&cluster, "addon rotate-password shop postgres --yes");
     assert_eq!(query(insert), "");
+    told(&cluster, "env unset reports HOST_NAME");
 
     told(&cluster, "addon share shop postgres reports --revoke --yes");
     assert!(
@@ -68,4 +64,22 @@ fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
     );
     let refusal = cluster.refusal(&["addon", "share", "shop", "postgres", "reports", "--revoke"]);
     assert!(refusal.contains("is not shared"), "{refusal}");
+
+    told(&cluster, "addon share shop postgres reports");
+    let known = in_reports(&cluster, "printenv DSN");
+    let deleted = cluster.cli(&["app", "delete", "reports", "--yes"]);
+    let warning = String::from_utf8_lossy(&deleted.stderr);
+    assert!(warning.contains("gets a new password"), "{warning}");
+    eventually("the password of the deleted app is invalid", || {
+        let login = cluster.cli(&[
+            "addon",
+            "shell",
+            "shop",
+            "postgres",
+            "--",
+            "-c",
+            &format!(r"\connect {known}"),
+        ]);
+        String::from_utf8_lossy(&login.stderr).contains("password authentication failed")
+    });
 }

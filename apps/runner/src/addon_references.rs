@@ -15,7 +15,7 @@ pub(crate) fn expand(env: &Env, provided: &BTreeMap<String, String>) -> Result<E
                     "" => "the app has no add-on".to_owned(),
                     known => format!("its add-ons set only {known}"),
                 };
-                format!("variable `{variable}` refers to `{OPENING}{name}}}`, but {advice}")
+                format!("variable `{variable}` refers to `{OPENING}{name}}}`, but {advice}; correct or unset the variable with `onward env`")
             })?;
         }
     }

@@ -2,6 +2,7 @@
 
 use super::team_import;
 use super::team_life_cycle::{self as life_cycle, Delete, end_date};
+use crate::deployments::addons::lapsing_shares;
 use crate::shell::MORE;
 use crate::shell::units::mib;
 use crate::shell::{
@@ -475,8 +476,19 @@ async fn get(session: &mut Session<'_>, Named { name }: Named) -> Result {
 
 async fn assign(session: &mut Session<'_>, Assign { team, objects }: Assign) -> Result {
     let listed = objects.join(", ");
+    let shares = lapsing_shares(session, |owner, other| {
+        let moves = |app| objects.contains(&format!("app/{app}"));
+        moves(owner) != moves(other)
+    });
+    let shares = shares.await;
+    let before = session.client.team_get(&team).await.map(|it| it.value.objects);
     let done = session.client.team_assign(&team, objects.clone()).await?;
     if let Ok(after) = session.client.team_get(&team).await {
+        if before.is_ok_and(|before| before != after.value.objects) {
+            for share in shares {
+                session.output.message(&format!("warning: {share}"));
+            }
+        }
         for object in objects.iter().filter(|it| !after.value.objects.contains(it)) {
             // For a member, a name that another team has is stored with the team's prefix.
             let names = [object.clone(), object.replacen('/', &format!("/{team}--"), 1)];

@@ -362,6 +362,9 @@ async fn delete(session: &mut Session<'_>, arguments: Delete) -> Result {
         "delete"
     };
     let warning = loss.as_ref().map(|loss| format!(" ({loss})")).unwrap_or_default();
+    for share in addons::lapsing_shares(session, |_, other| other == app).await {
+        session.output.message(&format!("warning: {share}"));
+    }
     session
         .output
         .confirm(&format!("{verb} app {app}{with}{warning}"), yes)?;

@@ -11,7 +11,7 @@ use onward_statemachine::deployments::addons::{self, Configuration, Id, Service,
 use onward_statemachine::deployments::apps::{self, Backup, Name, Spec};
 use onward_statemachine::deployments::data::{self, DirectoryCommand};
 use onward_statemachine::deployments::{agents, instances, nodes};
-use onward_statemachine::{Command, Fault, NodeId, Revision, View, access, system};
+use onward_statemachine::{Command, Fault, NodeId, Revision, View, system};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -153,10 +153,9 @@ impl Operation<'_> {
         })
     }
 
-    /// The members' own password is fixed when their group forms. If a theft has exposed it, a rotation forms a new group.
-    fn replaces_password_of(&self, group: &Group) -> bool {
+    fn replaces_group_password(&self) -> bool {
         self.pass.read(|view| {
-            let is_exposed = access::last_key_renewal(view)?.is_some_and(|it| it.revision > group.formed);
+            let is_exposed = replication::has_exposed_password(view, &self.task.id)?;
             Ok(is_exposed && addons::rotation(view, &self.task.id)?.requested.is_some())
         })
     }
@@ -168,7 +167,7 @@ impl Operation<'_> {
             let close_chain = DirectoryCommand::CloseChain.on(&service.app);
             if self.pass.read(|view| replication::is_superseded(view, &group)) {
                 return Ok(Some(vec![dissolve]));
-            } else if wants_group(&self.configuration) && !self.replaces_password_of(&group) {
+            } else if wants_group(&self.configuration) && !self.replaces_group_password() {
                 break;
             } else if group.is_orphaned() && !group.is_in_sync(&service.app) {
                 let Id { app, kind } = &self.task.id;

@@ -253,6 +253,11 @@ impl Operation<'_> {
         let id = self.task.id.clone();
         Ok(match (&self.task.action, &self.row.service) {
             (Action::Remove, _) => vec![Command::Addons(addons::Command::Remove { id, abandon: false })],
+            (Action::RevokeShare(app), _) => vec![Command::Addons(addons::Command::Share {
+                id,
+                app: app.clone(),
+                access: None,
+            })],
             (Action::Assign, _) => self.assign().await?,
             (Action::Forget, None) => vec![self.report(Report::Removed)],
             (Action::Forget | Action::MoveToTrash, Some(service)) => {

@@ -59,6 +59,8 @@ struct Entry {
     retired: Vec<RetiredMember>,
     /// Whether it is being removed into the trash, which keeps its data.
     is_trashed: bool,
+    /// An app that knows the password, and has been deleted or has left the team.
+    lapsed_share: Option<Name>,
 }
 
 #[derive(Debug)]
@@ -126,6 +128,9 @@ impl Snapshot {
             for app in changes.apps.keys().chain(&changes.removed(std::iter::empty())) {
                 let owner = addons::served_by(view, app)?.map(|id| id.app);
                 rows.extend(addons::of_app(view, owner.as_ref().unwrap_or(app))?);
+                for (id, _) in addons::shared_with(view, app)? {
+                    rows.extend(addons::get(view, &id)?.map(|row| (id, row)));
+                }
             }
         }
         for (id, row) in rows {
@@ -199,6 +204,7 @@ impl Entry {
         let mut entry = Entry {
             is_trashed: row.is_removing()
                 && trash::filling(view, &trash::Subject::Addon(id.clone()))?.is_some(),
+            lapsed_share: addons::lapsed_share(view, &id)?,
             id,
             row,
             owner,
@@ -326,6 +332,7 @@ pub(super) enum Action {
     DeleteMember(Name),
     /// Delete the data of a retired member, and its record.
     ForgetMember(Name),
+    RevokeShare(Name),
 }
 
 impl fmt::Display for Task {
@@ -362,8 +369,10 @@ pub(super) fn plan(snapshot: &Snapshot, node: NodeId, leads: bool, now: Millis) 
             .iter()
             .filter(|_| leads)
             .filter_map(|it| retirement(entry, it));
+        let lapsed_share = entry.lapsed_share.clone().filter(|_| leads);
         for action in of_leader
             .into_iter()
+            .chain(lapsed_share.map(Action::RevokeShare))
             .chain(retirements)
             .chain(archive_actions(entry, now, leads, acts_for))
             .chain(local_action(entry, acts_for))
@@ -582,6 +591,7 @@ mod tests {
             has_outdated_member: false,
             retired: Vec::new(),
             is_trashed: false,
+            lapsed_share: None,
         }
     }
 

@@ -293,8 +293,9 @@ pub(super) async fn rollout_after(client: &Client, app: &str, revision: u64) -> 
         .value
         .items
         .pop();
-    let is_new =
-        |rollout: &Rollout| rollout.created > revision && matches!(rollout.what, Kind::Deploy { .. });
+    let is_new = |rollout: &Rollout| {
+        rollout.created > revision && matches!(rollout.what, Kind::Deploy { .. } | Kind::Restart { .. })
+    };
     Ok(newest.filter(is_new).map(|rollout| rollout.rollout))
 }
 

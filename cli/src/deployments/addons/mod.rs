@@ -17,6 +17,7 @@ pub(crate) use dumps::{create_from_dump, save_dump};
 pub(super) use lifecycle::await_restored;
 pub(super) use members::{has_member, warn_of_members};
 pub(crate) use restore::restore_backup;
+pub(crate) use share::lapsing_shares;
 
 use super::declare::has_code;
 use super::logs::{self, LogOptions};

@@ -91,6 +91,26 @@ pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result
     }
 }
 
+/// Describes the shares that end because `lapses(owner, other_app)`. There are none if the request fails.
+pub(crate) async fn lapsing_shares(
+    session: &Session<'_>,
+    lapses: impl Fn(&str, &str) -> bool,
+) -> Vec<String> {
+    let listed = session.client.addon_list(None).await;
+    let mut shares = Vec::new();
+    for addon in listed.map(|it| it.value.addons).unwrap_or_default() {
+        let others = addon.shared_with.keys().filter(|it| lapses(&addon.app, it));
+        shares.extend(others.map(|other| {
+            let share = format!(
+                "app {other} loses its access to add-on {} of app {}",
+                addon.addon, addon.app
+            );
+            format!("{}, which gets a new password and restarts", printable(&share))
+        }));
+    }
+    shares
+}
+
 /// The other apps that use an add-on, if any do.
 pub(super) fn users(addon: &Addon) -> Option<String> {
     let describe = |(app, access): (&String, &AddonAccess)| match access {

@@ -1,6 +1,6 @@
 //! Switches off the host of one member of the replicated database, and then operates the database as usual.
 
-use super::{Random, back_up, fail_over, recover};
+use super::{Random, back_up, fail_over, recover, rotate_password};
 use crate::checks::backups;
 use crate::site::Site;
 use anyhow::Context;
@@ -36,6 +36,9 @@ async fn operate(site: &Site<'_>, mut random: Random) -> anyhow::Result<()> {
         app.command("set")
     ))
     .await?;
+    if random.random_bool(0.5) {
+        rotate_password::insist(site).await?;
+    }
     back_up::insist(site, app).await?;
     site.insist(&app.command("verify")).await?;
     let moment = recover::note_moment(site, app).await?;

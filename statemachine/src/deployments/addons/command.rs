@@ -343,12 +343,22 @@ fn rotate_password(view: &dyn View, id: &Id) -> Result<Vec<Event>, Stop<Refusal>
     if configuration(view, id)?.requested.is_some() {
         return refuse(Refusal::Option(OptionError::Busy));
     }
-    check_service_app_is_reachable(view, id)?;
+    if !has_acting_primary(view, id)? || replication::has_exposed_password(view, id)? {
+        check_service_app_is_reachable(view, id)?;
+    }
     let requested = Event::Requested {
         id: id.clone(),
         is_preview: addon.is_preview,
     };
     Ok(vec![requested, Event::RotationRequested { id: id.clone() }])
+}
+
+pub(super) fn can_rotate(view: &dyn View, id: &Id) -> Result<bool, Fault> {
+    match rotate_password(view, id) {
+        Ok(_) => Ok(true),
+        Err(Stop::Refuse(_)) => Ok(false),
+        Err(Stop::Fault(fault)) => Err(fault),
+    }
 }
 
 /// An app keeps any access for as long as the password that it knows works.

@@ -36,7 +36,7 @@ pub use options::{
 pub use password::{Rotation, rotation};
 pub(crate) use query::{check_deletable, deploys_when_ready};
 pub use query::{get, has_variables, list, of_app, required, served_by, services};
-pub(crate) use shares::forget_user;
-pub use shares::{Access, ShareError, shared_with, shares_of, used_by};
+pub(crate) use shares::lapse_shares;
+pub use shares::{Access, ShareError, lapsed_share, shared_with, shares_of, used_by};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -1,6 +1,7 @@
 //! The other apps that get the variables of an add-on.
 //!
-//! A share ends with the add-on or the other app. It has no effect while the two apps are in different teams.
+//! A share ends with the add-on. It lapses if the other app is deleted or is in another team: the app gets no variables, and the
+//! leader revokes the share as soon as the password can change.
 
 use super::types::{Addon, Id};
 use super::{Event, Refusal, query};
@@ -37,6 +38,8 @@ impl Access {
 pub(super) struct Share {
     pub(super) owner: Name,
     access: Access,
+    /// A later app of the same name must not get what was shared with a deleted one.
+    is_app_deleted: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
@@ -73,7 +76,7 @@ pub fn shares_of(view: &dyn View, id: &Id) -> Result<Vec<(Name, Access)>, Fault>
 pub fn shared_with(view: &dyn View, app: &Name) -> Result<Vec<(Id, Access)>, Fault> {
     let rows = SHARES.list(view, &Range::within(app), usize::MAX)?.into_iter();
     Ok(rows
-        .map(|((_, kind), Share { owner, access })| (Id { app: owner, kind }, access))
+        .map(|((_, kind), Share { owner, access, .. })| (Id { app: owner, kind }, access))
         .collect())
 }
 
@@ -82,7 +85,7 @@ pub fn shared_with(view: &dyn View, app: &Name) -> Result<Vec<(Id, Access)>, Fau
 pub fn used_by(view: &dyn View, app: &Name) -> Result<Vec<(Id, Addon, Access)>, Fault> {
     let mut used = Vec::new();
     for (id, access) in shared_with(view, app)? {
-        if obstacle(view, &id, app)?.is_none() {
+        if !has_lapsed(view, &id, app)? {
             used.extend(query::get(view, &id)?.map(|row| (id, row, access)));
         }
     }
@@ -91,6 +94,21 @@ pub fn used_by(view: &dyn View, app: &Name) -> Result<Vec<(Id, Addon, Access)>, 
     used.extend(own.into_iter().map(|(id, row)| (id, row, Access::ReadWrite)));
     used.retain(|(_, row, _)| !row.is_removing() && row.has_been_ready());
     Ok(used)
+}
+
+/// An app whose share has lapsed, if that can be revoked now.
+pub fn lapsed_share(view: &dyn View, id: &Id) -> Result<Option<Name>, Fault> {
+    for (app, _) in shares_of(view, id)? {
+        if has_lapsed(view, id, &app)? {
+            return Ok(super::command::can_rotate(view, id)?.then_some(app));
+        }
+    }
+    Ok(None)
+}
+
+fn has_lapsed(view: &dyn View, id: &Id, app: &Name) -> Result<bool, Fault> {
+    let share = SHARES.expect(view, &(app.clone(), id.kind.clone()))?;
+    Ok(share.is_app_deleted || obstacle(view, id, app)?.is_some())
 }
 
 /// Why an app must not get the variables of another's add-on.
@@ -149,7 +167,15 @@ pub(super) fn decide(
 pub(super) fn record(txn: &mut Txn<'_>, id: &Id, app: &Name, access: Option<Access>) {
     let (key, owner) = ((app.clone(), id.kind.clone()), id.app.clone());
     match access {
-        Some(access) => SHARES.put(txn, &key, &Share { owner, access }),
+        Some(access) => SHARES.put(
+            txn,
+            &key,
+            &Share {
+                owner,
+                access,
+                is_app_deleted: false,
+            },
+        ),
         None => SHARES.delete(txn, &key),
     }
 }
@@ -162,14 +188,15 @@ pub(super) fn is_reduction(
     access: Option<Access>,
 ) -> Result<bool, Fault> {
     let present = SHARES.get(view, &(app.clone(), id.kind.clone()))?;
-    let is_less = |it: Share| access != Some(it.access) && access != Some(Access::ReadWrite);
+    let is_less =
+        |it: Share| it.is_app_deleted || (access != Some(it.access) && access != Some(Access::ReadWrite));
     Ok(present.filter(|it| it.owner == id.app).is_some_and(is_less))
 }
 
-/// A later app of the same name must not get what was shared with this one.
-pub(crate) fn forget_user(txn: &mut Txn<'_>, app: &Name) -> Result<(), Fault> {
-    for (id, _) in shared_with(txn, app)? {
-        record(txn, &id, app, None);
+pub(crate) fn lapse_shares(txn: &mut Txn<'_>, deleted: &Name) -> Result<(), Fault> {
+    for (key, mut share) in SHARES.list(txn, &Range::within(deleted), usize::MAX)? {
+        share.is_app_deleted = true;
+        SHARES.put(txn, &key, &share);
     }
     Ok(())
 }

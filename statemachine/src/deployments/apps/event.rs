@@ -43,6 +43,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             release_routes(txn, name)?;
             let spec = APPS.expect(txn, name)?.spec;
             auth::retain(txn, name, &spec)?;
+            crate::deployments::addons::lapse_shares(txn, name)?;
             change(txn, ctx, name, |app| {
                 app.deleting = true;
                 app.running = false;
@@ -55,7 +56,6 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
             crate::operations::forget(txn, name)?;
-            crate::deployments::addons::forget_user(txn, name)?;
             super::indexes::write_app(txn, name, None)
         }
     }

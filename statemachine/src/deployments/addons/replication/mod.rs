@@ -17,8 +17,9 @@ pub use command::{Command, Refusal};
 pub use event::Event;
 pub(super) use event::{evolve, forget, restore};
 pub use query::{
-    Restart, acting_member, before_restart, get, group_of, is_absent, is_behind_archive, is_empty, is_frozen,
-    is_redundant, is_still_redundant, is_superseded, needs_lease, resets, successor, working_group,
+    Restart, acting_member, before_restart, get, group_of, has_exposed_password, is_absent,
+    is_behind_archive, is_empty, is_frozen, is_redundant, is_still_redundant, is_superseded, needs_lease,
+    resets, successor, working_group,
 };
 pub use routes::{Port, Via, is_port_name, ports_of, routes};
 pub use types::*;

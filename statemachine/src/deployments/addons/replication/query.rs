@@ -93,6 +93,14 @@ pub fn needs_lease(view: &dyn View, group: &Group) -> Result<bool, Fault> {
     Ok(group.is_strict && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL)
 }
 
+/// The members' own password is fixed when their group forms. If a theft has exposed it, a rotation forms a new group.
+pub fn has_exposed_password(view: &dyn View, id: &Id) -> Result<bool, Fault> {
+    let Some(group) = get(view, id)?.and_then(|row| row.group) else {
+        return Ok(false);
+    };
+    Ok(crate::access::last_key_renewal(view)?.is_some_and(|it| it.revision > group.formed))
+}
+
 /// Whether a member's node is down, and has been for long enough that nothing should wait for it.
 pub fn is_absent(view: &dyn View, member: &Name) -> Result<bool, Fault> {
     Ok(data::get(view, member)?.is_some_and(|it| it.waiting_since.is_some()))
