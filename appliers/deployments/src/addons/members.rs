@@ -16,6 +16,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const SWITCHOVER_INTERVAL: Duration = Duration::from_secs(5);
 /// How long a member that runs may take to receive the primary's WAL, and a new one to find a node.
 const PATIENCE: Duration = Duration::from_secs(90);
 
@@ -129,17 +130,28 @@ impl Operation<'_> {
         let Some(group) = self.group().filter(|group| group.leader() == Some(member)) else {
             return;
         };
+        let request = || {
+            propose(
+                self.pass,
+                replication::Command::SwitchOver { to: None }.on(&self.task.id),
+            )
+        };
         // If this fails, Patroni hands over when it stops, which only takes longer.
-        let switch_over = replication::Command::SwitchOver { to: None }.on(&self.task.id);
-        if !group.is_switching() && propose(self.pass, switch_over).await.is_err() {
+        if !group.is_switching() && request().await.is_err() {
             return;
         }
-        let is_done = |group: Group| {
-            let is_complete = self.pass.read(|view| is_complete(view, &group));
-            is_complete && group.leader() != Some(member)
-        };
         let started = Instant::now();
-        while !self.group().is_none_or(is_done) && started.elapsed() < PATIENCE {
+        let mut requested_at = started;
+        while let Some(group) = self.group().filter(|_| started.elapsed() < PATIENCE) {
+            if group.leader() != Some(member) {
+                if self.pass.read(|view| is_complete(view, &group)) {
+                    return;
+                }
+            } else if !group.is_switching() && requested_at.elapsed() > SWITCHOVER_INTERVAL {
+                // Patroni drops a request for a standby whose node has just failed. A refusal is retried too.
+                let _ = request().await;
+                requested_at = Instant::now();
+            }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }

@@ -1,7 +1,6 @@
 //! Follows the log: checks the rows after each command, and notes what the operator has confirmed.
 
 use super::Check;
-use super::known::KnownFault;
 use super::ledger::{Ledger, Replacement};
 use crate::host::volume::Directory;
 use crate::site::State;
@@ -382,12 +381,7 @@ impl State {
     fn confirm(&mut self, request: &Command, gone: Option<&Writes>) {
         match request {
             Command::Batch(commands) => commands.iter().for_each(|command| self.confirm(command, gone)),
-            Command::AppData(data::Command::GiveUp { app }) => {
-                if self.read(|view| replication::group_of(view, app)).is_some() {
-                    self.excuse(app, KnownFault::MemberRecovery);
-                }
-                self.expect_anything(app);
-            }
+            Command::AppData(data::Command::GiveUp { app }) => self.expect_anything(app),
             Command::AppData(data::Command::Backups {
                 app,
                 command: BackupCommand::Restore { .. },

@@ -11,7 +11,7 @@ use onward_statemachine::deployments::apps::Name;
 pub enum KnownFault {
     /// A node that returns from a snapshot of its disk serves its older data, unless that is behind a WAL archive
     RevertedNode,
-    /// A replicated database needs more than the advice of its alarms to recover
+    /// A replicated database needs more than the advice of its alarms after a restore of the cluster
     MemberRecovery,
 }
 

@@ -33,16 +33,6 @@ impl State {
         let mut writes = Writes::default();
         files.into_iter().for_each(|it| it.add_to(&mut writes));
         self.hosts[host].damages += 1;
-        let addon = self.read(|view| addons::get(view, &workloads::database()));
-        if let Some(service) = addon
-            .filter(|it| it.state == addons::State::Creating)
-            .and_then(|it| it.service)
-            && self
-                .read(|view| addons::replication::group_of(view, &service.app))
-                .is_some()
-        {
-            self.excuse(&service.app, KnownFault::MemberRecovery);
-        }
         let is_outdated = self.hosts[host].is_outdated;
         let revision = self.cluster.log.revision;
         for ledger in self
