@@ -214,6 +214,7 @@ async fn exec_matches_the_capability(node: &Node, id: &InstanceId) {
             .map(str::to_owned)
             .to_vec(),
         terminal: None,
+        unsaved_files: None,
         user: User::own(),
     };
     let started = node.registry.exec(exec).await;
@@ -240,6 +241,7 @@ async fn pauses_commands(node: &Node, id: &InstanceId) {
         target: ExecTarget::Beside(id.clone()),
         words: ["/bin/sh", "-c", "read word"].map(str::to_owned).to_vec(),
         terminal: None,
+        unsaved_files: None,
         user: User::own(),
     };
     let command = node.registry.exec(exec()).await.expect("the command starts");

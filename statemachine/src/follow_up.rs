@@ -16,6 +16,12 @@ pub(crate) fn of(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fau
     if let Some(commands) = instances::groups::follow_ups(view, command)? {
         return Ok(commands);
     }
+    let mut commands = of_area(view, command)?;
+    commands.extend(instances::groups::record(view, command)?);
+    Ok(commands)
+}
+
+fn of_area(view: &dyn View, command: &Command) -> Result<Vec<Command>, Fault> {
     match command {
         Command::Instances(instances::Command::Rollback { app, release }) if is_enabled(view)? => {
             let restored = instances::restored_configuration(view, app, *release)?;

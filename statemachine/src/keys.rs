@@ -439,3 +439,5 @@ pub const DATA_VERSIONS: u8 = 0xd8;
 pub const ADDON_OUTAGES: u8 = 0xd9;
 /// The add-ons of other apps that each app uses, by (app, kind).
 pub const ADDON_SHARES: u8 = 0xda;
+/// The services that have exited successfully, and are not restarted, by app.
+pub const COMPLETED_SERVICES: u8 = 0xdb;

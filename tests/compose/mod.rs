@@ -1,5 +1,7 @@
 //! Compose projects on a real container engine.
 
+mod differential;
+mod lifecycle;
 mod stacks;
 
 use crate::running::json;

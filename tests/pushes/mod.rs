@@ -2,6 +2,7 @@
 
 mod deploy_hooks;
 mod detection;
+mod files;
 mod hooks;
 mod limits;
 mod php;

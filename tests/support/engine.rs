@@ -184,6 +184,31 @@ impl Engine {
         self.build(name, folder.path());
     }
 
+    /// Makes a base image that behaves like the official ones: it has Debian's shell, a user `app`, and no stop signal. `files` are
+    /// executable. `changes` are Dockerfile instructions.
+    pub fn make_debian_base(&self, name: &str, files: &[(&str, &str)], changes: &[&str]) {
+        const SCRIPT: &str = r#"cd "$0/root" && mkdir -p bin etc && mkdir -m 777 log tmp && cp ../busybox bin &&
+            for name in $(bin/busybox --list); do [ -e "bin/$name" ] || ln -s busybox "bin/$name"; done &&
+            rm bin/sh && cp /bin/dash bin/sh && ldd /bin/dash | grep -oE '/[^ ]+' | xargs cp -L --parents -t . &&
+            printf 'root:x:0:0::/:/bin/sh\napp:x:1000:1000::/tmp:/bin/sh\n' >etc/passwd && chmod -R a+rx . && tar -cf ../tar ."#;
+        let folder = tempfile::tempdir().expect("a temporary directory");
+        Engine::write_source(folder.path(), "");
+        for (path, text) in files.iter().chain([&("www/index.html", "it serves")]) {
+            let path = folder.path().join("root").join(path);
+            fs::create_dir_all(path.parent().expect("a directory")).expect("writable");
+            fs::write(path, text).expect("writable");
+        }
+        said(&run(
+            Command::new("sh").args(["-c", SCRIPT]).arg(folder.path()),
+            "",
+        ));
+        let archive = folder.path().join("tar");
+        let mut arguments = vec!["import", "--change", "ENV PATH=/bin"];
+        arguments.extend(changes.iter().flat_map(|change| ["--change", change]));
+        arguments.extend([archive.to_str().expect("UTF-8"), name]);
+        self.docker(&arguments);
+    }
+
     /// Makes an image that serves `text`.
     pub fn make_image(&self, name: &str, text: &str) {
         let folder = tempfile::tempdir().expect("a temporary directory");

@@ -13,11 +13,13 @@ use crate::server::request::{Call, Fresh};
 use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
 use crate::wire::manifest::GroupPlan;
-use onward_statemachine::deployments::apps::{self, EnvValue, Name};
+use onward_compose::Deployed;
+use onward_statemachine::deployments::apps::{self, EnvValue, Name, SourceId};
 use onward_statemachine::deployments::instances::groups::Member;
 use onward_statemachine::deployments::instances::{self, Step};
+use onward_statemachine::deployments::{data, pushes, releases};
 use onward_statemachine::teams::{self, Owned};
-use onward_statemachine::{Command, Fault, Outcome, View, files};
+use onward_statemachine::{Command, Fault, Outcome, View, files, system};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -222,6 +224,81 @@ fn review(
     Ok(is_due.then(|| row.spec.source.reference().to_owned()))
 }
 
+fn deployed(view: &dyn View, group: &Name, stored: &apps::Spec) -> Result<Deployed, Fault> {
+    let members = apps::members(view, group)?.into_iter();
+    let services = members.filter(|(_, row)| stored.lists(&row.spec) && !row.deleting);
+    let mut services = services.filter_map(|(_, row)| row.spec.service);
+    Ok(Deployed {
+        has_former_lifecycle: services.any(|it| it.lifecycle.restart.is_none()),
+        volume_names: stored.volume_names.clone(),
+        is_on_former_release: system::gate(view)?.feature_level < data::SAFEGUARDS_FEATURE_LEVEL,
+    })
+}
+
+/// The commit that a request deploys.
+#[derive(Clone, Copy)]
+pub(crate) enum Commit<'a> {
+    Serving,
+    /// Of the declared ref, unless that was rolled back.
+    Newest,
+    Named(&'a str),
+}
+
+/// Declares the services of a pushed project again, if a deploy of its group has another commit or other variables than its
+/// release.
+pub(crate) async fn declare_again(
+    app: &App,
+    call: &Call,
+    group: &Name,
+    commit: Commit<'_>,
+) -> Result<(), Problem> {
+    let due = app.read(Fresh::default(), |view| {
+        let Some(apps::App { spec, .. }) = apps::get(view, group)? else {
+            return Ok(None);
+        };
+        let serving = instances::serving(view, group)?.and_then(|it| it.release);
+        let Some(release) = serving.map_or(Ok(None), |number| releases::get(view, group, number))? else {
+            return Ok(None);
+        };
+        let refs = pushes::repository(view, group)?.refs;
+        let resolve = |name: &str| {
+            let mut candidates = [pushes::BRANCHES, "refs/tags/", ""].into_iter();
+            let found = candidates.find_map(|prefix| refs.get(&format!("{prefix}{name}")).cloned());
+            found.or_else(|| SourceId::parse(name))
+        };
+        let rolled_back = instances::rolled_back(view, group)?;
+        let commit = match commit {
+            Commit::Serving => None,
+            Commit::Newest => resolve(spec.source.reference()).filter(|it| !rolled_back.contains(it)),
+            Commit::Named(name) => resolve(name),
+        };
+        let commit = commit.unwrap_or_else(|| release.commit.clone());
+        Ok((commit != release.commit || spec.env != release.spec.env).then_some((spec, commit)))
+    });
+    let Some((spec, commit)) = due.await?.value else {
+        return Ok(());
+    };
+    let checkout = app.git.check_out(group, &commit).await?;
+    let call = Call {
+        command_id: None,
+        actor: call.actor.clone(),
+    };
+    let declared = declare_pushed(app, call, (group, &spec), checkout.path().join("tree")).await;
+    declared
+        .map(drop)
+        .map_err(|why| Invalid::new("compose", why).into())
+}
+
+/// Whether an app is a group whose services come from a pushed Compose project.
+pub(crate) fn is_pushed(app: &App, group: &Name) -> bool {
+    let spec = app
+        .dependencies
+        .reader
+        .read(|view| apps::get(view, group))
+        .map(|row| row.spec);
+    spec.is_some_and(|it| it.is_group() && it.detect && it.source.pushed_to().as_ref() == Some(group))
+}
+
 /// Declares the services of a pushed Compose project, and returns its warnings. The group's variables are the project's.
 pub(crate) async fn declare_pushed(
     app: &App,
@@ -236,6 +313,7 @@ pub(crate) async fn declare_pushed(
         is_confined: true,
         files: stored.compose.iter().map(|file| directory.join(file)).collect(),
         name: Some(teams::short_name(&team, &group.0).unwrap_or(&group.0).to_owned()),
+        deployed: app.dependencies.reader.read(|view| deployed(view, group, stored)),
         ..Default::default()
     };
     // An administrator's names are not resolved within the team.

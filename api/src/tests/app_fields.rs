@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 /// These involve several apps. `tests/compose` changes them and rolls them back.
-const OF_GROUPS: [&str; 2] = ["service", "services"];
+const OF_GROUPS: [&str; 3] = ["service", "services", "volume_names"];
 
 /// By field: what a change requires, its new value, and other fields that the app needs from the start.
 fn changes() -> Vec<(&'static str, &'static str, Value, Value)> {

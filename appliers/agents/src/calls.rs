@@ -14,6 +14,7 @@ use onward_runner::{Assignment, DataTask, Link, Receipt, Report};
 use onward_runner_builds::registry_url;
 use onward_runner_git::{Login, MirrorContents};
 use onward_statemachine::Revision;
+use onward_statemachine::deployments::apps::Spec;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
 use onward_statemachine::deployments::instances::Kind;
@@ -48,20 +49,18 @@ async fn respond<T: Serialize + Sync>(stream: &mut Stream, result: Result<T, Cal
 }
 
 /// An outdated agent that cannot decode one of its apps would lose its connection, and then stop its databases.
-fn strip_specs(assignment: &mut Assignment) {
+fn strip_specs(assignment: &mut Assignment, strip: fn(&mut Spec)) {
     for app in Arc::make_mut(&mut assignment.apps)
         .values_mut()
         .map(Arc::make_mut)
     {
-        Arc::make_mut(&mut app.declared).strip_for_outdated_agent();
+        strip(Arc::make_mut(&mut app.declared));
         for assigned in app.releases.values_mut() {
-            Arc::make_mut(&mut assigned.release)
-                .spec
-                .strip_for_outdated_agent();
+            strip(&mut Arc::make_mut(&mut assigned.release).spec);
         }
         if let Some(Kind::Deploy { spec: Some(spec), .. }) = app.step.as_mut().map(|it| &mut it.rollout.kind)
         {
-            spec.strip_for_outdated_agent();
+            strip(spec);
         }
     }
 }
@@ -78,8 +77,11 @@ impl Calls {
             .filter(|agent| agent.key == self.key)?;
         self.session
             .note_teams(assignment.apps.keys().map(|app| assignment.team_name(app)));
+        if agent.predates_level_13() {
+            strip_specs(&mut assignment, Spec::strip_level_13);
+        }
         if agent.is_outdated() {
-            strip_specs(&mut assignment);
+            strip_specs(&mut assignment, Spec::strip_for_outdated_agent);
         }
         let routes = if agent.roles.ingress {
             &directory.routes

@@ -243,10 +243,15 @@ impl Agents for Gateway {
 
     fn exec(&self, node: NodeId, command: AppCommand) -> BoxFuture<'_, Result<RunningCommand, CallError>> {
         let release = match command.within {
-            Within::Release(number) => self
-                .context
-                .reader
-                .read(|view| assigned_release(view, node, &command.app, number)),
+            Within::Release(number) => self.context.reader.read(|view| {
+                let mut assigned = assigned_release(view, node, &command.app, number)?;
+                if let Some(assigned) = &mut assigned
+                    && agents::get(view, node)?.is_some_and(|it| it.predates_level_13())
+                {
+                    Arc::make_mut(&mut assigned.release).spec.strip_level_13();
+                }
+                Ok(assigned)
+            }),
             Within::Instance { .. } => None,
         };
         Box::pin(async move {

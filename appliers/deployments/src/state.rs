@@ -90,6 +90,8 @@ pub(crate) struct App {
     /// The task of each run that comes from a queue.
     pub(crate) attempts: BTreeMap<jobs::Number, jobs::TaskNumber>,
     pub(crate) backlogs: Vec<Backlog>,
+    /// Whether it is a service that has exited successfully, and is not restarted.
+    pub(crate) is_complete: bool,
     /// If it is a service.
     pub(crate) group: Option<Group>,
     /// If it is a group.
@@ -326,6 +328,7 @@ pub(crate) fn app(view: &dyn View, name: &Name, row: &apps::App, old: Option<&Ap
     let group = Group::read(view, &row.spec)?;
     let is_held = backups.holds_app() || group.as_ref().is_some_and(|it| it.holds_services);
     let mut app = App {
+        is_complete: group.is_some() && instances::is_complete(view, name)?,
         group,
         services: Services::read(view, name, &row.spec, &serving)?,
         running: row.running && !row.deleting && !is_held,

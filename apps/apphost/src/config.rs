@@ -8,7 +8,7 @@ use onward_runner_host::limits::AppLimits;
 use onward_runner_host::processes::memory_total_bytes;
 use onward_servers_ingress::published::Permitted;
 use onward_servers_ingress::{Settings, loopback};
-use onward_statemachine::deployments::apps::is_variable_name;
+use onward_statemachine::deployments::apps::is_build_variable_name;
 use onward_statemachine::deployments::nodes::Capacity;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -381,9 +381,9 @@ impl Apps {
                 image.escape_debug()
             ));
         }
-        if let Some(name) = self.build_env.keys().find(|name| !is_variable_name(name)) {
+        if let Some(name) = self.build_env.keys().find(|name| !is_build_variable_name(name)) {
             return Err(format!(
-                "apps.build_env: `{}` is not allowed; use capital letters, digits and `_`, and not PORT, HOST or ONWARD_*",
+                "apps.build_env: `{}` is not allowed; use letters, digits and `_`, and not PORT, HOST or ONWARD_*",
                 name.escape_debug()
             ));
         }

@@ -5,17 +5,17 @@ use crate::disk_guard::stop_when;
 use crate::environment::{Environment, Workload};
 use crate::failure::Failure;
 use crate::programs::Programs;
-use crate::{AssignedRelease, Link};
+use crate::{AssignedRelease, Link, unsaved_files};
 use onward_node::{AppCommand, CallError, CommandEvent, RunningCommand, Within};
 use onward_runner_drivers::{DriverError, Exec, ExecTarget, InstanceId, Program, Registry, Status};
-use onward_runner_host::logs::{LOG_BYTES_MAX, Marking, rotate, with_output};
+use onward_runner_host::logs::{LOG_BYTES_MAX, Marking, rotate, with_output, with_output_after};
 use onward_runner_host::processes::exit;
 use onward_runner_host::user::User;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::releases;
 use std::fs::OpenOptions;
 use std::io::Write;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,6 +26,8 @@ const LOOK_BYTES: u64 = 1 << 20;
 const BEFORE_TIME: Duration = Duration::from_secs(3600);
 
 const RESTORE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(crate) const RELEASE_COMMAND: &str = "the release command";
 
 /// The exit status after SIGKILL.
 const KILLED: i32 = 137;
@@ -115,6 +117,7 @@ impl Commands {
             words: command.words,
             terminal: command.terminal,
             user,
+            unsaved_files: None,
         };
         let running = self.drivers.exec(exec).await.map_err(|error| match error {
             DriverError::Gone { .. } | DriverError::NoProcess => CallError::permanent(error),
@@ -167,11 +170,18 @@ impl Commands {
         output: &Path,
     ) -> Result<(), Failure> {
         let program = self.programs.of_release(app, assigned).await?;
-        self.run_once(app, number, &assigned.release.spec, program, words, output)
-            .await
+        self.run_once(
+            (app, number),
+            &assigned.release.spec,
+            program,
+            words,
+            output,
+            None,
+        )
+        .await
     }
 
-    /// Runs the app's command that precedes the first instance of a new release.
+    /// Runs the app's command that precedes the first instance of a new release. Returns a warning if it has created files.
     pub(crate) async fn run_release_command(
         &self,
         app: &Name,
@@ -180,18 +190,24 @@ impl Commands {
         program: Program,
         text: &str,
         output: &Path,
-    ) -> Result<(), Failure> {
+    ) -> Result<Option<String>, Failure> {
         // A full disk fails no deploy here.
         let log = OpenOptions::new().create(true).append(true).open(output);
         let what = if spec.is_one_off() {
             "the one-off service"
         } else {
-            "the release command"
+            RELEASE_COMMAND
         };
         let _ = log.and_then(|mut log| writeln!(log, "running {what}"));
         // Without words, a container runs its own command.
         let words = if text.is_empty() { Vec::new() } else { shell(text) };
-        let running = self.run_once(app, number, spec, program, words, output);
+        let label = format!("{app}.release-{number}@{}", self.environment.link.now().0);
+        let unsaved = self
+            .programs
+            .mounts
+            .store
+            .unsaved_of_command(spec.data_owner(app), &label);
+        let running = self.run_once((app, number), spec, program, words, output, Some(unsaved.clone()));
         let ran = tokio::time::timeout(BEFORE_TIME, running)
             .await
             .unwrap_or_else(|_| {
@@ -204,21 +220,22 @@ impl Commands {
         ran.map_err(|failure| Failure {
             reason: format!("{what} failed: {}", failure.reason),
             ..failure
-        })
+        })?;
+        Ok(unsaved_files::warning(what, spec, &unsaved))
     }
 
     async fn run_once(
         &self,
-        app: &Name,
-        number: releases::Number,
+        (app, number): (&Name, releases::Number),
         spec: &Spec,
         program: Program,
         words: Vec<String>,
         output: &Path,
+        unsaved_files: Option<PathBuf>,
     ) -> Result<(), Failure> {
         self.environment.writers.check_job(app)?;
         let (target, user) = self.standalone(app, number, spec, program).await?;
-        let running = self.start(target, user, words).await?;
+        let running = self.start(target, user, words, unsaved_files).await?;
         finish(self.environment.writers.command(app, running), output).await
     }
 
@@ -227,12 +244,14 @@ impl Commands {
         target: ExecTarget,
         user: User,
         words: Vec<String>,
+        unsaved_files: Option<PathBuf>,
     ) -> Result<RunningCommand, Failure> {
         let exec = Exec {
             target,
             words,
             terminal: None,
             user,
+            unsaved_files,
         };
         self.drivers.exec(exec).await.map_err(Failure::transient)
     }
@@ -245,12 +264,14 @@ impl Commands {
         words: Vec<String>,
         output: &Path,
     ) -> Result<(), Failure> {
-        finish(self.start(target, user, words).await?, output).await
+        finish(self.start(target, user, words, None).await?, output).await
     }
 }
 
 async fn finish(running: RunningCommand, output: &Path) -> Result<(), Failure> {
     let _marking = Marking::start(output);
+    // A build's log also has the output of earlier release commands.
+    let earlier = std::fs::metadata(output).map_or(0, |it| it.len());
     match keep(running, output).await {
         0 => Ok(()),
         status => {
@@ -260,7 +281,7 @@ async fn finish(running: RunningCommand, output: &Path) -> Result<(), Failure> {
                 ""
             };
             Err(Failure {
-                reason: with_output(&format!("{}{hint}", exit(status)), output),
+                reason: with_output_after(&format!("{}{hint}", exit(status)), output, earlier),
                 permanent: true,
             })
         }

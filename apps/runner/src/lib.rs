@@ -49,6 +49,7 @@ mod team_limits;
 mod team_policy;
 #[cfg(test)]
 mod tests;
+mod unsaved_files;
 
 pub use addons::AddonReadiness;
 pub use artifacts::source_inputs;

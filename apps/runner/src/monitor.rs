@@ -293,6 +293,13 @@ impl Monitor {
         self.usage.set(usage);
     }
 
+    /// Whether the runtime has run a replica's check since it passed Onward's. After a slow start, its verdict is older than that.
+    async fn has_been_checked_again(&self, Replica { handle, row, .. }: &Replica<'_>) -> bool {
+        let serving = Duration::from_millis(self.link.now().since(row.active_from.unwrap_or_default()));
+        let check = self.drivers.health_check(handle.id()).await;
+        check.is_none_or(|it| serving > it.interval + it.timeout.min(it.interval) + INTERVAL)
+    }
+
     /// What is visible without a probe.
     async fn symptom(
         &self,
@@ -332,7 +339,8 @@ impl Monitor {
         // An image's HEALTHCHECK has its own retries.
         let fails_image_check = row.process_name.is_web()
             && spec.health.probe == Probe::Tcp
-            && self.drivers.is_unhealthy(handle.id()).await;
+            && self.drivers.is_unhealthy(handle.id()).await
+            && self.has_been_checked_again(replica).await;
         fails_image_check.then(|| {
             (
                 format!("is failing {}", health::command_name(spec)),

@@ -67,6 +67,7 @@ impl Orders {
         if let (Program::Image(contained), Some(app)) = (&mut program, assignment.apps.get(&id.app)) {
             let spec = app.running_as(id.release);
             contained.pod.is_web = process.is_web();
+            contained.setup.updates_volumes = spec.origin().image().is_none() && spec.service.is_none();
             if process.is_web() {
                 contained.setup.udp_address = Some(self.programs.udp_address(&spec)?);
             }

@@ -200,6 +200,10 @@ pub enum InstanceReport {
         crashed: bool,
         reason: String,
     },
+    /// A service that is not to restart has exited with status 0. From feature level 13 on.
+    Completed {
+        id: InstanceId,
+    },
 }
 
 impl InstanceReport {

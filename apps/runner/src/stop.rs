@@ -1,8 +1,8 @@
 //! Stops instances: those that drain, those that have exited, and strays.
 
 use crate::data::AppData;
-use crate::steps::subject;
-use crate::{AssignedApp, Batcher, InstanceReport, Link, LocalIngress, Report};
+use crate::steps::{completes, subject};
+use crate::{AssignedApp, Batcher, InstanceReport, Link, LocalIngress, Report, unsaved_files};
 use onward_node::CallError;
 use onward_runner_drivers::kubernetes::POD_DELETED;
 use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
@@ -131,9 +131,15 @@ impl Stopper {
     pub(crate) async fn reap(&self, id: &InstanceId, reason: &str) -> Result<(), CallError> {
         self.stop(id, STRAY_GRACE).await?;
         let assignment = self.link.assignment();
-        let Some((_, instance)) = assignment.instance(id) else {
+        let Some((app, instance)) = assignment.instance(id) else {
             return Ok(());
         };
+        if completes(&app.running_as(id.release), reason) {
+            return self
+                .reports
+                .submit(vec![InstanceReport::Completed { id: id.clone() }])
+                .await;
+        }
         // Queue workers exit successfully to release their memory, and expect to be started again.
         let is_finished_worker = !instance.process_name.is_web() && without_output(reason) == exit(0);
         let crashed = reason != WITH_CLUSTER && reason != POD_DELETED && !is_finished_worker;
@@ -169,7 +175,25 @@ impl Stopper {
                 .note_added_volumes(id, added)
                 .map_err(CallError::transient)?;
         }
+        // The files of a database's server are in its data directory, and the others may have passwords.
+        let unsaved = app.filter(|_| !assignment.serves_addon(&id.app)).map(|app| {
+            self.store
+                .unsaved_of_replica(id, app.declared.data_owner(&id.app))
+        });
+        let unsaved = unsaved.filter(|it| !it.exists());
+        if let Some(destination) = &unsaved {
+            self.drivers.request_unsaved_files(id, destination);
+        }
         self.drivers.stop(id, grace).await.map_err(CallError::transient)?;
+        if let Some((app, destination)) = app.zip(unsaved)
+            && let Some(text) = unsaved_files::warning("the previous replica", &app.declared, &destination)
+        {
+            self.drivers.append_log(id, &format!("onward: {text}\n")).await;
+            if assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL {
+                let id = successor(id, app).unwrap_or(id).clone();
+                self.link.report(Report::Note { id, text }).await?;
+            }
+        }
         if let Some((added, successor)) = added.zip(app.and_then(|app| successor(id, app)))
             && assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL
         {

@@ -1,15 +1,16 @@
 //! `onward compose`: deploys, converts and removes Compose projects.
 
-use super::follow::{Wait, follow};
+use super::follow::{Wait, follow, urls};
+use super::logs::{self, LogOptions};
 use crate::files::put::put;
 use crate::manifest::diff;
-use crate::shell::{Failure, Result, Session, commands, count, examples, without_batch, yaml};
+use crate::shell::{Cell, Failure, Result, Session, Table, commands, count, examples, without_batch, yaml};
 use clap::Args;
-use onward_api_client::wire::latest::apps::AppName;
+use onward_api_client::wire::latest::apps::{App, AppName};
 use onward_api_client::wire::manifest::{Action, GroupPlan, Manifest};
 use onward_api_client::wire::rollouts::Queued;
 use onward_api_client::wire::{self, Batch, Stamped};
-use onward_compose::{Archive, Options, Project};
+use onward_compose::{Archive, Deployed, Options, Project};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -27,6 +28,12 @@ commands! {
         /// Remove the services of a project, and keep its data, backups and secrets
         #[command(after_help = examples!["compose down", "compose down -p shop --yes"])]
         Down(Down) => down,
+        /// List the services of a project, with their states and URLs
+        #[command(after_help = examples!["compose ps", "compose ps -p shop"])]
+        Ps(Files) => ps,
+        /// Print the logs of a project's services
+        #[command(after_help = examples!["compose logs -f", "compose logs web --project-name shop"])]
+        Logs(Logs) => show_logs,
         /// Print a Compose project as manifests, without its passwords; needs no cluster
         #[command(after_help = examples!["compose convert > apps.yaml", "compose convert -f deploy/compose.yaml -o json"])]
         Convert(Files) => convert,
@@ -34,7 +41,7 @@ commands! {
 }
 
 /// Selects a project. In a manifest, this is an object of the kind `compose_inputs`.
-#[derive(Debug, Args, Serialize, Deserialize)]
+#[derive(Debug, Default, Args, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Files {
     /// A Compose file; later ones override earlier ones [default: compose.yaml and compose.override.yaml]
@@ -82,6 +89,18 @@ pub struct Down {
     yes: bool,
 }
 
+/// Arguments of `compose logs`.
+#[derive(Debug, Args)]
+pub struct Logs {
+    /// The service [default: all]
+    service: Option<String>,
+    /// The name of the group [default: `name` in compose.yaml, or the name of its directory]
+    #[arg(long = "project-name", value_name = "NAME")]
+    name: Option<String>,
+    #[command(flatten)]
+    options: LogOptions,
+}
+
 impl Files {
     fn options(&self, base: &Path) -> Options {
         let variables = std::env::vars_os()
@@ -101,13 +120,134 @@ impl Files {
         onward_compose::convert(&self.options(base)).map_err(|errors| Failure::usage(errors.to_string()))
     }
 
-    fn read_and_warn(&self, session: &mut Session<'_>) -> Result<Project> {
-        let project = self.read(Path::new("."))?;
-        for warning in &project.warnings {
-            session.output.message(&format!("warning: {warning}"));
-        }
-        Ok(project)
+    fn read_for(&self, deployed: Deployed) -> Result<Project> {
+        let options = Options {
+            deployed,
+            ..self.options(Path::new("."))
+        };
+        onward_compose::convert(&options).map_err(|errors| Failure::usage(errors.to_string()))
     }
+
+    fn project_name(&self) -> Result<String> {
+        onward_compose::project_name(&self.options(Path::new(".")))
+            .map_err(|errors| Failure::usage(errors.to_string()))
+    }
+
+    async fn group(&self, session: &Session<'_>) -> Result<App> {
+        let name = self.project_name()?;
+        let group = session.client.app_get(&name).await?.value;
+        if group.spec.services.is_empty() {
+            return Err(Failure::Refused(format!("app `{name}` is not a Compose project")));
+        }
+        Ok(group)
+    }
+}
+
+fn warn(session: &mut Session<'_>, project: &Project) {
+    for warning in &project.warnings {
+        session.output.message(&format!("warning: {warning}"));
+    }
+}
+
+/// The apps of a group's services.
+pub(super) async fn services(session: &Session<'_>, group: &App) -> Result<Vec<App>> {
+    let mut services = Vec::new();
+    for name in &group.children {
+        match session.client.app_get(name).await {
+            Err(error) if error.is_not_found() => {}
+            found => services.push(found?.value),
+        }
+    }
+    Ok(services)
+}
+
+/// The name of a service in its group.
+pub(super) fn service_name(app: &App) -> &str {
+    app.spec.service.as_ref().map_or(&app.name, |it| &it.name)
+}
+
+async fn deployed(session: &Session<'_>, name: &str) -> Result<Deployed> {
+    let group = match session.client.app_get(name).await {
+        Err(error) if error.is_not_found() => return Ok(Deployed::default()),
+        found => found?.value,
+    };
+    let services = services(session, &group).await?.into_iter();
+    let mut services = services
+        .filter(|it| !it.deleting)
+        .filter_map(|it| it.spec.service);
+    Ok(Deployed {
+        has_former_lifecycle: services
+            .any(|it| it.restart.is_none() && group.spec.services.contains(&it.name)),
+        volume_names: group.spec.volume_names,
+        is_on_former_release: false,
+    })
+}
+
+async fn ps(session: &mut Session<'_>, files: Files) -> Result {
+    let services = services(session, &files.group(session).await?).await?;
+    let mut table = Table::new(&["SERVICE", "APP", "STATE", "URL"], &[]);
+    for app in &services {
+        let addresses = session.client.app_addresses(&app.name).await?.value;
+        table.push(vec![
+            Cell::from(service_name(app)),
+            Cell::from(&app.name),
+            Cell::from(app.condition().0),
+            Cell::maybe(urls(addresses).first()),
+        ]);
+    }
+    session.output.show(&json!({"items": services}), |_| table)
+}
+
+async fn show_logs(
+    session: &mut Session<'_>,
+    Logs {
+        service,
+        name,
+        options,
+    }: Logs,
+) -> Result {
+    let files = Files {
+        name,
+        ..Files::default()
+    };
+    let group = files.group(session).await?;
+    let Some(service) = service else {
+        return logs::run_for(session, group.name, options).await;
+    };
+    let mut all = services(session, &group).await?.into_iter();
+    let Some(app) = all.find(|it| service_name(it) == service) else {
+        let known = Vec::from_iter(group.spec.services).join(", ");
+        return Err(Failure::Refused(format!(
+            "project `{}` has no service `{service}`; it has {known}",
+            group.name
+        )));
+    };
+    logs::run_for(session, app.name, options).await
+}
+
+/// Translates a project for this cluster, and plans its deploy.
+async fn plan(session: &Session<'_>, files: &Files) -> Result<(Project, Manifest, Stamped<GroupPlan>)> {
+    let mut deployed = deployed(session, &files.project_name()?).await?;
+    loop {
+        let project = files.read_for(deployed.clone())?;
+        let manifest = Manifest {
+            objects: [&project.apps[..], &project.secrets].concat(),
+            expect_revision: None,
+        };
+        let planned = session.client.group_plan(&manifest).await;
+        // A server of 0.3.0 does not know the newer fields, and an upgraded one refuses them below feature level 13.
+        let is_refused = planned.as_ref().is_ok_and(|it| it.value.plan.refused.is_some()) || planned.is_err();
+        if is_refused && !deployed.is_on_former_release && is_below_level_13(session).await {
+            deployed.is_on_former_release = true;
+            continue;
+        }
+        return Ok((project, manifest, planned?));
+    }
+}
+
+async fn is_below_level_13(session: &Session<'_>) -> bool {
+    let status = session.client.cluster().await;
+    status.is_ok_and(|it| it.value.feature_level < 13)
 }
 
 pub(crate) async fn upload(session: &mut Session<'_>, archives: &[Archive]) -> Result {
@@ -119,7 +259,9 @@ pub(crate) async fn upload(session: &mut Session<'_>, archives: &[Archive]) -> R
 
 #[allow(clippy::unused_async)] // all commands are async
 async fn convert(session: &mut Session<'_>, mut files: Files) -> Result {
-    let Project { name, mut apps, .. } = files.read_and_warn(session)?;
+    let project = files.read(Path::new("."))?;
+    warn(session, &project);
+    let Project { name, mut apps, .. } = project;
     files.name = Some(name);
     files.directory = std::env::current_dir()?;
     let mut inputs = serde_json::to_value(files).map_err(std::io::Error::from)?;
@@ -155,12 +297,8 @@ fn describe(planned: &GroupPlan, group: &str, color: bool) -> String {
 }
 
 async fn up(session: &mut Session<'_>, arguments: Up) -> Result {
-    let project = arguments.files.read_and_warn(session)?;
-    let mut manifest = Manifest {
-        objects: [project.apps, project.secrets].concat(),
-        expect_revision: None,
-    };
-    let planned = session.client.group_plan(&manifest).await?;
+    let (project, mut manifest, planned) = plan(session, &arguments.files).await?;
+    warn(session, &project);
     if let Some(problem) = &planned.value.plan.refused {
         return Err(Failure::Refused(without_batch(&problem.detail).to_owned()));
     }
@@ -199,14 +337,8 @@ async fn up(session: &mut Session<'_>, arguments: Up) -> Result {
 }
 
 async fn down(session: &mut Session<'_>, Down { files, yes }: Down) -> Result {
-    let name = onward_compose::project_name(&files.options(Path::new(".")))
-        .map_err(|errors| Failure::usage(errors.to_string()))?;
-    let group = session.client.app_get(&name).await?.value;
-    if group.spec.services.is_empty() {
-        return Err(Failure::Refused(format!(
-            "app `{name}` is not a group; see `onward app delete --help`"
-        )));
-    }
+    let group = files.group(session).await?;
+    let name = group.name.clone();
     let services = count(group.children.len() as u64, "service");
     session.output.confirm(
         &format!("remove {services} of {name}, with their releases and what `onward app set` added to them"),

@@ -132,6 +132,7 @@ fn service(group: Name, name: &str) -> Spec {
             .map(|it| (*it).to_owned())
             .collect(),
         is_one_off: false,
+        lifecycle: Default::default(),
     };
     Spec {
         service: Some(Box::new(service)),

@@ -42,6 +42,18 @@ pub struct Options {
     pub variables: BTreeMap<String, String>,
     /// The variables whose values are existing secrets, with their names.
     pub secret_variables: BTreeMap<String, String>,
+    pub deployed: Deployed,
+}
+
+/// What the cluster already has of a project.
+#[derive(Debug, Clone, Default)]
+pub struct Deployed {
+    /// Whether its services have the life cycle of 0.3.0, which they keep until the project opts in.
+    pub has_former_lifecycle: bool,
+    /// The group's `volume_names`.
+    pub volume_names: BTreeMap<String, String>,
+    /// Whether the cluster accepts only the fields of 0.3.0.
+    pub is_on_former_release: bool,
 }
 
 /// A translated project.

@@ -63,6 +63,11 @@ pub(crate) struct Translation<'a> {
     pub(crate) services: Map,
     pub(crate) archives: Archives,
     pub(crate) errors: BTreeSet<Note>,
+    /// Whether `restart`, `depends_on` and `init` have the meaning that they have in Compose.
+    pub(crate) follows_compose: bool,
+    /// The volume for each absolute path of the host.
+    pub(crate) host_paths: Map,
+    pub(crate) volume_names: BTreeMap<String, String>,
     /// By their names in the cluster, with their keys.
     secrets: BTreeMap<String, (String, Secret)>,
 }
@@ -83,7 +88,17 @@ pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Error
     let name = loader.name()?;
     let mut model = loader.load()?;
     let services = model.take_map("services")?;
+    let mut extension = model.take("x-onward").unwrap_or_default();
+    let (host_paths, lifecycle) = (extension.take_map("host_paths")?, extension.take("lifecycle"));
+    if let Some(lifecycle) = lifecycle.as_ref().filter(|it| it.as_text() != Some("compose")) {
+        return Err(lifecycle.at.note("expected `lifecycle: compose`").into());
+    }
+    let deployed = &options.deployed;
     let mut project = Translation {
+        follows_compose: lifecycle.is_some()
+            || !(deployed.has_former_lifecycle || deployed.is_on_former_release),
+        host_paths,
+        volume_names: deployed.volume_names.clone(),
         loader,
         name,
         model,
@@ -95,6 +110,13 @@ pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Error
     project.select(&options.profiles)?;
     project.services.values().try_for_each(check_lengths)?;
     project.check_sections();
+    if !project.follows_compose && !deployed.is_on_former_release {
+        project.warn(
+            &Location::default(),
+            "the project keeps the life cycle of Onward 0.3.0: services always restart, and `depends_on` always waits until a \
+             service is healthy; to follow Compose, add `x-onward: {lifecycle: compose}` at the top level",
+        );
+    }
     let mut apps = Vec::new();
     for name in project.order()? {
         let spec = service::translate(&mut project, &name);
@@ -103,7 +125,7 @@ pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Error
     if !project.errors.is_empty() {
         return Err(Errors(project.errors.into_iter().collect()));
     }
-    apps.insert(0, project.group(&apps)?);
+    apps.insert(0, project.group(&apps, &extension)?);
     Ok(Project {
         secrets: project
             .secrets
@@ -120,6 +142,11 @@ pub(crate) fn translate(options: &Options) -> std::result::Result<Project, Error
 impl Translation<'_> {
     pub(crate) fn warn(&mut self, at: &Location, message: impl Into<String>) {
         self.loader.variables.warnings.insert(at.note(message));
+    }
+
+    /// Whether the cluster accepts the fields that 0.3.0 lacks.
+    pub(crate) fn has_current_fields(&self) -> bool {
+        !self.loader.options.deployed.is_on_former_release
     }
 
     pub(crate) fn app_of(&self, service: &str) -> String {
@@ -264,7 +291,7 @@ impl Translation<'_> {
         }
     }
 
-    fn group(&mut self, services: &[Value]) -> Result<Value> {
+    fn group(&mut self, services: &[Value], extension: &Node) -> Result<Value> {
         let text = json!(services).to_string();
         let packed = self
             .archives
@@ -280,7 +307,10 @@ impl Translation<'_> {
                 spec["secrets"][key] = json!(name);
             }
         }
-        service::add_extension(&mut spec, self.model.get("x-onward"))?;
+        if !self.volume_names.is_empty() {
+            spec["volume_names"] = json!(self.volume_names);
+        }
+        service::add_extension(&mut spec, extension)?;
         Ok(json!({"kind": "app", "name": self.name, "spec": spec}))
     }
 }

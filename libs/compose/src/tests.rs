@@ -207,3 +207,83 @@ fn costly_projects_are_refused_before_the_work() {
     let refused = try_files(&files).unwrap_err();
     assert!(refused.to_string().contains("too much data"), "{refused}");
 }
+
+fn convert_text(text: &str, options: Options) -> Result<Project, Errors> {
+    let directory = tempfile::tempdir().unwrap();
+    fs::write(directory.path().join("compose.yaml"), text).unwrap();
+    convert(&Options {
+        directory: directory.path().to_owned(),
+        is_confined: true,
+        name: Some("p".to_owned()),
+        ..options
+    })
+}
+
+#[test]
+fn a_deployed_project_keeps_its_life_cycle_until_it_opts_in() {
+    let services = "services:
+  a: {image: a, ports: [80], init: true}
+  b: {image: b, restart: always}
+  c: {image: c, depends_on: {a: {condition: service_started}, b: {condition: service_healthy}}}";
+    let last = |top: &str, has_former_lifecycle| {
+        let mut options = Options::default();
+        options.deployed.has_former_lifecycle = has_former_lifecycle;
+        let mut apps = convert_text(&format!("{top}\n{services}"), options).unwrap().apps;
+        assert_eq!(apps[1]["spec"]["service"]["optional_port"], true);
+        assert!(apps[1]["spec"]["service"]["restart"] != "on_failure" && apps[1]["spec"]["ignore"].is_null());
+        (
+            apps[3]["spec"]["service"].take(),
+            apps[3]["spec"]["ignore"].take(),
+        )
+    };
+    let current = (
+        json!({"group": "p", "name": "c", "depends_on": ["b"], "starts_after": ["a"], "restart": "on_failure"}),
+        json!(["init"]),
+    );
+    assert_eq!(last("", false), current);
+    assert_eq!(last("x-onward: {lifecycle: compose}", true), current);
+    let former = json!({"group": "p", "name": "c", "depends_on": ["a", "b"]});
+    assert_eq!(last("", true), (former, Value::Null));
+}
+
+#[test]
+fn a_volume_with_a_name_keeps_its_first_key() {
+    let project = |volumes: &str| {
+        let mut options = Options::default();
+        options.deployed.volume_names = [("orders".to_owned(), "data".to_owned())].into();
+        let text = format!("services: {{db: {{image: db, volumes: ['new:/a']}}}}\nvolumes: {volumes}");
+        convert_text(&text, options)
+    };
+    let apps = project("{new: {name: orders}}").unwrap().apps;
+    assert_eq!(apps[1]["spec"]["container"]["mounts"]["/a"]["volume"], "data");
+    let apps = project("{new: {name: other}}").unwrap().apps;
+    assert_eq!(
+        apps[0]["spec"]["volume_names"],
+        json!({"orders": "data", "other": "new"})
+    );
+    let refused = project("{new: {name: orders}, data: {}}").unwrap_err();
+    assert!(refused.to_string().contains("same files"), "{refused}");
+}
+
+#[test]
+fn host_paths_and_missing_env_files_have_substitutes() {
+    let text = "x-onward: {host_paths: {/srv/shop: files}}
+services: {web: {image: web, env_file: .env, volumes: ['/srv/shop:/a', '/srv/shop/db:/b']}}";
+    let refused = convert_text(text, Options::default()).unwrap_err();
+    assert!(
+        refused.to_string().contains("onward app set p --env-file .env"),
+        "{refused}"
+    );
+    let options = Options {
+        variables: [("TITLE".to_owned(), "shop".to_owned())].into(),
+        secret_variables: [("KEY".to_owned(), "shop-key".to_owned())].into(),
+        ..Options::default()
+    };
+    let spec = convert_text(text, options).unwrap().apps[1]["spec"].take();
+    assert_eq!(
+        (&spec["env"], &spec["secrets"]),
+        (&json!({"TITLE": "shop"}), &json!({"KEY": "shop-key"}))
+    );
+    let volume = |path: &str| spec["container"]["mounts"][path]["volume"].as_str().unwrap();
+    assert!(volume("/a") == "files" && volume("/b").starts_with("files-db-"));
+}

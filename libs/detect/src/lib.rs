@@ -3,6 +3,7 @@
 //! [`detect`] is a pure function of the files. [`build_script`] turns its result into a shell script with a
 //! dependency cache. `docs/reference/languages.md` describes the rules for users.
 
+mod causes;
 mod combine;
 mod generators;
 mod go;
@@ -25,6 +26,7 @@ mod version;
 use std::collections::BTreeMap;
 use std::fmt;
 
+pub use causes::{Cause, find_cause};
 pub use combine::{detect, detect_dependencies};
 pub use node::workspace::check_member;
 pub use script::build_script;

@@ -237,7 +237,7 @@ alarms! {
 
     /// An app wrote data outside of `$DATA_DIR` and its volumes.
     TemporaryDatabase { app: Name, files: Vec<String>, places: Vec<(String, NodeId)> }
-    ("temporary_database", "apps", Warning, "app-data.md#databases-in-temporary-directories") {
+    ("temporary_database", "apps", Warning, "app-data.md#files-in-temporary-directories") {
         let places = Vec::from_iter(places.iter().map(|(path, node)| format!("{path} on node {node}"))).join(", ");
         // The app chooses the names.
         let files = files.join(", ").replace(|c: char| c == '`' || c.is_control(), "?");

@@ -105,12 +105,15 @@ pub(crate) async fn rollout(
         }
     };
     let release = rollout.release.filter(|_| rollout.step == Step::Done);
-    let Some((release, commit)) = release.zip(rollout.commit) else {
-        let reason = rollout.reason.unwrap_or_default();
+    let Some((release, commit)) = release.zip(rollout.commit.clone()) else {
+        let reason = rollout.reason.as_deref().unwrap_or_default();
         let serves = reader.read(|view| what_serves(view, app));
+        let output = reader.read(|view| failed_output(view, app, &rollout));
+        let output = output.map(|which| format!("{app}: full output: onward logs {app} {which}\n"));
         let lines = format!(
-            "{app}: rollout {number} {}: {reason}\n{app}: {serves}",
-            rollout.step
+            "{app}: rollout {number} {}: {reason}\n{}{app}: {serves}",
+            rollout.step,
+            output.unwrap_or_default()
         );
         sideband.write_line(&lines).await;
         return Some(match rollout.step {
@@ -137,6 +140,22 @@ pub(crate) async fn rollout(
         sideband.write_line(&format!("{app}: {url}")).await;
     }
     Some(Outcome::Serves)
+}
+
+/// The option of `onward logs` that selects the output of a rollout's failed step.
+fn failed_output(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Option<String>, Fault> {
+    let is_group = apps::get(view, app)?.is_some_and(|row| row.spec.is_group());
+    if rollout.step != Step::Failed || is_group {
+        return Ok(None);
+    }
+    let mut steps = rollout.trail.iter().rev().map(|it| it.step);
+    Ok(match steps.find(|step| *step != Step::Failed) {
+        Some(Step::Building) => rollout.build.map(|number| format!("--build {number}")),
+        Some(Step::Starting | Step::Checking | Step::Switching) => {
+            instances::serving(view, app)?.map(|it| format!("--instance {}", it.last_ordinal))
+        }
+        _ => None,
+    })
 }
 
 /// Shows the steps of a rollout, and returns it when it has finished. Returns `None` if it is paused or deleted.

@@ -54,6 +54,11 @@ impl Server {
         self.repositories.as_deref().ok_or(Error::NoRepositories)
     }
 
+    /// Writes the files of a pushed commit to `tree` in a temporary directory.
+    pub async fn check_out(&self, app: &Name, commit: &apps::SourceId) -> Result<tempfile::TempDir, Error> {
+        Ok(self.repositories()?.check_out(app, commit).await?)
+    }
+
     /// Waits for a fetch's turn. The caller has checked that the client may read the app. `permit` is held until the
     /// response has been sent.
     pub async fn fetch(

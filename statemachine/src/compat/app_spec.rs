@@ -101,6 +101,9 @@ enum Field {
     Compose(Vec<String>),
     /// Completes `Lineage`, which comes first.
     Members(BTreeMap<apps::Name, deployments::releases::Number>),
+    /// Completes `Service`, which comes first.
+    Lifecycle(apps::Lifecycle),
+    VolumeNames(BTreeMap<String, String>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -243,6 +246,18 @@ fn group_fields(spec: &apps::Spec) -> Vec<Field> {
     fields.into_iter().flatten().collect()
 }
 
+/// The fields of [`deployments::data::SAFEGUARDS_FEATURE_LEVEL`] that are set.
+fn level_13_fields(spec: &apps::Spec) -> Vec<Field> {
+    let lifecycle = spec.service.as_ref().map(|it| it.lifecycle.clone());
+    let fields = [
+        lifecycle
+            .filter(|it| *it != apps::Lifecycle::default())
+            .map(Field::Lifecycle),
+        (!spec.volume_names.is_empty()).then(|| Field::VolumeNames(spec.volume_names.clone())),
+    ];
+    fields.into_iter().flatten().collect()
+}
+
 /// The fields of [`pushes::FEATURE_LEVEL`] that are set.
 fn delivery_fields(spec: &apps::Spec) -> Vec<Field> {
     let https = spec
@@ -283,7 +298,9 @@ fn later_fields(spec: &apps::Spec) -> Vec<Field> {
 /// The lowest feature level whose members all understand this declaration.
 pub(crate) fn feature_level(spec: &apps::Spec) -> u32 {
     let has_fields = matches!(Spec::from(spec.clone()).protocol, Protocol::With(..));
-    if !group_fields(spec).is_empty() {
+    if !level_13_fields(spec).is_empty() || spec.container.ignored.contains(&apps::Instruction::Init) {
+        deployments::data::SAFEGUARDS_FEATURE_LEVEL
+    } else if !group_fields(spec).is_empty() {
         apps::GROUPS_FEATURE_LEVEL
     } else if retention_field(spec).is_some() {
         deployments::data::DIRECTORIES_FEATURE_LEVEL
@@ -314,7 +331,16 @@ impl apps::Spec {
         !group_fields(self).is_empty() || self.container.volumes.values().any(|path| !path.starts_with('/'))
     }
 
-    /// Unsets the fields that an outdated agent cannot decode.
+    /// Unsets the fields that an agent of 0.3.0 cannot decode. It runs the app as that release did.
+    pub fn strip_level_13(&mut self) {
+        if let Some(service) = &mut self.service {
+            service.lifecycle = apps::Lifecycle::default();
+        }
+        self.container.ignored.remove(&apps::Instruction::Init);
+        self.volume_names.clear();
+    }
+
+    /// Unsets the other fields that an outdated agent cannot decode.
     pub fn strip_for_outdated_agent(&mut self) {
         (self.backup.keep_daily, self.backup.keep_weekly) = (0, 0);
         (self.container.target, self.service) = (None, None);
@@ -335,7 +361,8 @@ impl From<apps::Spec> for Spec {
             .chain(auth_fields(&spec))
             .chain(scaling_fields(&spec))
             .chain(retention_field(&spec))
-            .chain(group_fields(&spec));
+            .chain(group_fields(&spec))
+            .chain(level_13_fields(&spec));
         let Container {
             dockerfile,
             base_image,
@@ -447,6 +474,12 @@ impl From<Spec> for apps::Spec {
                 Field::ContainerOptions(options) => spec.container.options = options,
                 Field::Services(names) => spec.services = names,
                 Field::Service(service) => spec.service = Some(service),
+                Field::Lifecycle(lifecycle) => {
+                    if let Some(service) = &mut spec.service {
+                        service.lifecycle = lifecycle;
+                    }
+                }
+                Field::VolumeNames(names) => spec.volume_names = names,
                 Field::Compose(files) => spec.compose = files,
                 Field::Members(releases) => spec.lineage.members = releases,
                 Field::Scale(scale) => spec.scale = Some(scale),

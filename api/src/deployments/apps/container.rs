@@ -2,7 +2,7 @@
 
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::wire::Invalid;
-use crate::wire::latest::apps::{Container, HealthCommand, Mount, PublishedPort, Service};
+use crate::wire::latest::apps::{Container, HealthCommand, Mount, PublishedPort, RestartPolicy, Service};
 use onward_statemachine::deployments::apps::{self, Content};
 use std::collections::BTreeMap;
 
@@ -148,6 +148,14 @@ impl ConvertFrom<Service> for apps::Service {
             aliases: service.aliases,
             depends_on: service.depends_on,
             is_one_off: service.one_off,
+            lifecycle: apps::Lifecycle {
+                starts_after: service.starts_after,
+                restart: service.restart.map(|it| match it {
+                    RestartPolicy::Always => apps::Restart::Always,
+                    RestartPolicy::OnFailure => apps::Restart::OnFailure,
+                }),
+                is_port_optional: service.optional_port,
+            },
         }
     }
 }
@@ -160,6 +168,12 @@ impl ConvertFrom<apps::Service> for Service {
             aliases: service.aliases,
             depends_on: service.depends_on,
             one_off: service.is_one_off,
+            starts_after: service.lifecycle.starts_after,
+            restart: service.lifecycle.restart.map(|it| match it {
+                apps::Restart::Always => RestartPolicy::Always,
+                apps::Restart::OnFailure => RestartPolicy::OnFailure,
+            }),
+            optional_port: service.lifecycle.is_port_optional,
         }
     }
 }

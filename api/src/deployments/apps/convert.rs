@@ -40,6 +40,7 @@ pub(crate) fn read_app(view: &dyn View, name: apps::Name, row: apps::App) -> Res
     let scaling = row.spec.scale.zip(instances::scaling(view, &name)?);
     Ok(App {
         notes,
+        completed: row.spec.service.is_some() && instances::is_complete(view, &name)?,
         pending: instances::pending(view, &name)?,
         scaling: scaling.map(|(scale, it)| Scaling {
             replicas: scale.clamp(it.replicas),
@@ -73,6 +74,7 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
             children: Vec::new(),
             repository_fields: repository_manifest::owned_fields(&app.spec),
             expires: None,
+            completed: false,
             spec: app.spec.convert(),
             running: app.running,
             deleting: app.deleting,

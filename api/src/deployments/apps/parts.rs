@@ -203,6 +203,7 @@ impl ConvertFrom<Instruction> for apps::Instruction {
         match instruction {
             Instruction::Entrypoint => apps::Instruction::Entrypoint,
             Instruction::Healthcheck => apps::Instruction::Healthcheck,
+            Instruction::Init => apps::Instruction::Init,
         }
     }
 }
@@ -212,6 +213,7 @@ impl ConvertFrom<apps::Instruction> for Instruction {
         match instruction {
             apps::Instruction::Entrypoint => Instruction::Entrypoint,
             apps::Instruction::Healthcheck => Instruction::Healthcheck,
+            apps::Instruction::Init => Instruction::Init,
         }
     }
 }

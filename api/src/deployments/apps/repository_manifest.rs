@@ -1,7 +1,7 @@
 //! Merges the `onward.yaml` of a pushed commit into the declaration of its app.
 //!
-//! The merge is three-way: the declaration, the file that was applied last, and the new file. A field that the file sets wins,
-//! and one that it stops setting returns to its default. Variables, secrets and replica counts are different: once somebody has
+//! The merge is three-way: the declaration, the file that was applied last, and the new file. A field that the file changes wins,
+//! and one that it stops setting returns to its default. Other fields keep their values. Variables, secrets and replica counts are different: once somebody has
 //! changed one outside of the file, the file no longer affects it. A missing or ignored file changes nothing.
 
 use crate::convert::{Convert, ConvertFrom};
@@ -28,7 +28,7 @@ const SOURCES: [&str; 3] = ["source", "image", "archive"];
 /// Longer values are shortened in the list of changes.
 const VALUE_CHARS_MAX: usize = 100;
 
-/// The fields that the next push resets.
+/// The fields that a change of the file replaces.
 pub(super) fn owned_fields(spec: &apps::Spec) -> Vec<String> {
     let mut fields = Vec::new();
     if spec.detect {
@@ -88,14 +88,17 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         });
     };
     warnings.extend(keep_auth(stored, &mut last, &file));
-    let mut fields = fields_of(&Spec::convert_from(stored.clone()));
-    merge_fields(&mut fields, &last, &file, "");
-    // Without it, no later push would be read.
-    fields.insert(
-        "detect".to_owned(),
-        file.get("detect").cloned().unwrap_or(true.into()),
-    );
-    let merged: Spec = yaml::read(&Value::Object(fields))?;
+    let merged_by = |unchanged| {
+        let mut fields = fields_of(&Spec::convert_from(stored.clone()));
+        merge_fields(&mut fields, (&last, &file), "", unchanged);
+        // Without it, no later push would be read.
+        fields.insert(
+            "detect".to_owned(),
+            file.get("detect").cloned().unwrap_or(true.into()),
+        );
+        yaml::read::<Spec>(&Value::Object(fields))
+    };
+    let merged = merged_by(Unchanged::Kept)?;
     if !confirms_ports(&file)
         && let Some(port) = merged.unconfirmed_bypass(&Spec::convert_from(stored.clone()), &[])
     {
@@ -107,6 +110,14 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
     let mut merged: apps::Spec = merged
         .try_convert()
         .map_err(|invalid: Invalid| invalid.to_string())?;
+    if let Some(Ok(reset)) = merged_by(Unchanged::Reset).ok().map(Convert::try_convert) {
+        warnings.extend(differences(&reset, &merged).into_iter().map(|it| {
+            format!(
+                "`{}` was changed outside of the file, and keeps that value until the file changes it",
+                it.field
+            )
+        }));
+    }
     merged.repository_manifest = Some(Value::Object(file).to_string());
     Ok(Merge {
         changes: changes(stored, &merged),
@@ -136,7 +147,7 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
     }
     let kept_auth = keep_auth(stored, &mut last, file);
     fields.retain(|name, _| !SOURCES.contains(&name.as_str()));
-    merge_fields(&mut fields, &last, file, "");
+    merge_fields(&mut fields, (&last, file), "", Unchanged::Reset);
     let mut overridden = Vec::new();
     for map in VARIABLES.as_flattened() {
         let merged = object(&fields, map);
@@ -184,11 +195,15 @@ pub(crate) fn check_generated_ports(
 
 /// One line for each field that differs.
 fn changes(before: &apps::Spec, after: &apps::Spec) -> Vec<String> {
+    differences(before, after).iter().flat_map(describe).collect()
+}
+
+fn differences(before: &apps::Spec, after: &apps::Spec) -> Vec<Difference> {
     let [before, after] =
         [before, after].map(|spec| Value::Object(fields_of(&Spec::convert_from(spec.clone()))));
     let mut differences = Vec::new();
     compare(String::new(), Some(&before), Some(&after), &mut differences);
-    differences.iter().flat_map(describe).collect()
+    differences
 }
 
 /// The values of variables are left out, because the output of a push often ends up in a CI log.
@@ -344,14 +359,25 @@ fn put(fields: &mut Fields, name: &str, value: Option<Value>) {
     };
 }
 
-fn merge_fields(current: &mut Fields, last: &Fields, file: &Fields, prefix: &str) {
+/// What becomes of a field that was changed elsewhere, but not in the file.
+#[derive(Clone, Copy, PartialEq)]
+enum Unchanged {
+    Kept,
+    Reset,
+}
+
+fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: &str, unchanged: Unchanged) {
     let names = BTreeSet::from_iter(last.keys().chain(file.keys()));
+    let was_removed = current.is_empty() && prefix.matches('.').count() > 1;
     let is_scaled = COUNTS
         .iter()
         .any(|name| count(current, prefix, name) != count(last, prefix, name));
     for &name in &names {
         let wanted = file.get(name).cloned();
         match rule(prefix, name) {
+            // A process or an environment that was removed elsewhere returns as a whole.
+            Rule::FileWins
+                if unchanged == Unchanged::Kept && file.get(name) == last.get(name) && !was_removed => {}
             Rule::FileWins => put(current, name, wanted),
             Rule::Count if COUNTS.contains(&name.as_str()) && !is_scaled => put(current, name, wanted),
             Rule::Count if !COUNTS.contains(&name.as_str()) && current.get(name) == last.get(name) => {
@@ -364,9 +390,9 @@ fn merge_fields(current: &mut Fields, last: &Fields, file: &Fields, prefix: &str
                 let mut inner = object(current, name);
                 merge_fields(
                     &mut inner,
-                    &object(last, name),
-                    &object(file, name),
+                    (&object(last, name), &object(file, name)),
                     &format!("{prefix}{name}."),
+                    unchanged,
                 );
                 put(
                     current,
@@ -435,6 +461,24 @@ mod tests {
     }
 
     #[test]
+    fn a_change_from_elsewhere_stays_until_the_file_changes_that_field() {
+        let mut spec = push(&created(), "{run: a, before: migrate, log_requests: false}");
+        spec.run = "changed".to_owned();
+        let text = "kind: app\nname: shop\nspec: {run: a, before: seed, log_requests: false}\n";
+        let Merge { spec, warnings, .. } =
+            merge(&Name("shop".to_owned()), &spec, Some(text)).expect("a valid file");
+        assert_eq!(
+            (spec.run.as_str(), spec.before.as_deref()),
+            ("changed", Some("seed"))
+        );
+        assert!(
+            matches!(&warnings[..], [only] if only.starts_with("`run` was changed")),
+            "{warnings:?}"
+        );
+        assert_eq!(push(&spec, "{run: b}").run, "b");
+    }
+
+    #[test]
     fn the_file_wins_and_fields_that_it_drops_are_reset() {
         let mut spec = push(
             &created(),
@@ -443,10 +487,10 @@ mod tests {
         assert_eq!(owned_fields(&spec), ["before", "processes.mail.run", "run"]);
         spec.run = "changed".to_owned();
         spec.log_requests = true;
-        let spec = push(&spec, "{run: a}");
+        let spec = push(&spec, "{run: b}");
         assert_eq!(
             (spec.run.as_str(), &spec.before, spec.workers.len()),
-            ("a", &None, 0)
+            ("b", &None, 0)
         );
         assert!(spec.log_requests && spec.detect);
     }

@@ -218,6 +218,7 @@ impl TryConvertFrom<Spec> for apps::Spec {
             services: spec.services,
             service: spec.service.map(|it| Box::new((*it).convert())),
             compose: spec.compose,
+            volume_names: spec.volume_names,
             auth: spec.auth.into_iter().map(parts::auth_to_log).collect(),
             login_secret: spec.login_secret,
         })
@@ -268,6 +269,7 @@ impl ConvertFrom<apps::Spec> for Spec {
             services: spec.services,
             service: spec.service.map(|it| Box::new((*it).convert())),
             compose: spec.compose,
+            volume_names: spec.volume_names,
             resources: Resources {
                 memory_mib: spec.container.memory_mib,
                 cpu_milli: spec.container.cpu_milli,

@@ -178,7 +178,10 @@ pub(crate) fn stray_data(view: &dyn View, app: &Name, row: &Directories) -> Resu
         .iter()
         .filter(|copy| app_exists && copy.order.is_none())
     {
-        if let Kind::Temporary { files: names } = &copy.observed.kind {
+        // Other files than databases are reported by the deploy, and have no names here.
+        if let Kind::Temporary { files: names } = &copy.observed.kind
+            && !names.is_empty()
+        {
             files.extend_from_slice(names);
             places.push((copy.observed.path.clone(), copy.node));
         }

@@ -76,6 +76,16 @@ fn commands(reports: Vec<(NodeId, InstanceReport)>, can_batch: bool) -> Vec<Comm
                     });
             }
             InstanceReport::Launched { .. } => {}
+            InstanceReport::Completed { id } => endings
+                .entry(Name(bounded(id.app.0, ADDRESS_BYTES_MAX)))
+                .or_default()
+                .push(EndReport {
+                    release: id.release,
+                    ordinal: id.ordinal,
+                    node,
+                    ending: Ending::Completed,
+                    reason: "it exited with status 0, so the service is complete".to_owned(),
+                }),
             InstanceReport::Ended { id, crashed, reason } => endings
                 .entry(Name(bounded(id.app.0, ADDRESS_BYTES_MAX)))
                 .or_default()

@@ -19,7 +19,7 @@ struct Need<'a> {
 
 /// Plans the most urgent change for which there is a node.
 pub(super) fn plan(planner: &mut Planner<'_>, name: &Name, app: &App) {
-    if app.serving.release.is_none() {
+    if app.serving.release.is_none() || app.is_complete {
         return;
     }
     let placer = &planner.placer;

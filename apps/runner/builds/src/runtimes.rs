@@ -106,7 +106,7 @@ impl Runtimes {
         }
     }
 
-    /// The version to use for a requirement: the first suitable one on this node.
+    /// The version to use for a requirement: the one that a container would get, or else the first suitable one on this node.
     pub async fn choose(
         &self,
         requirement: &Requirement,
@@ -115,6 +115,12 @@ impl Runtimes {
     ) -> Result<String, BuildError> {
         let language = requirement.language;
         let _lock = self.locks.get(language.id()).lock_owned().await;
+        let preferred = series(language, &requirement.preferred());
+        let is_preferred =
+            |version: &str| series(language, version) == preferred && requirement.accepts(version);
+        if let Ok(found) = self.find(language, user, is_preferred).await {
+            return Ok(found.version);
+        }
         let rejected = match self
             .find(language, user, |version| requirement.accepts(version))
             .await

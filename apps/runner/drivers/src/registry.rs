@@ -173,6 +173,11 @@ impl Registry {
         added.write(&id.home(&self.directory))
     }
 
+    /// Tells the next `stop` to copy the files that the instance has created to `destination`.
+    pub fn request_unsaved_files(&self, id: &InstanceId, destination: &std::path::Path) {
+        onward_runner_host::data::UnsavedFiles::request(&id.home(&self.directory), destination);
+    }
+
     pub async fn forget(&self, id: &InstanceId) {
         match self.owner(id).await {
             Some(driver) => driver.forget(id).await,

@@ -90,6 +90,8 @@ pub struct Exec {
     pub terminal: Option<Terminal>,
     /// The user of its processes, unless they run in a container.
     pub user: User,
+    /// Where to keep the files that a command without an instance creates.
+    pub unsaved_files: Option<PathBuf>,
 }
 
 /// Where a command runs.
@@ -188,6 +190,9 @@ pub struct HealthCheck {
     pub timeout: Duration,
     /// How long a container may take to pass it for the first time.
     pub start: Duration,
+    /// The time between two checks by the container runtime.
+    #[serde(default)]
+    pub interval: Duration,
 }
 
 impl ExecTarget {

@@ -313,10 +313,16 @@ impl User {
         if self.is_own() || fs::metadata(folder)?.uid() == self.uid.as_raw() {
             return Ok(());
         }
-        self.give_all(Dir::open(folder, FOLDER, Mode::empty())?, 0)
+        self.give_all(Dir::open(folder, FOLDER, Mode::empty())?, None, 0)
     }
 
-    fn give_all(&self, mut folder: Dir, depth: usize) -> io::Result<()> {
+    /// Gives this user what root owns in a folder.
+    pub fn give_from_root(&self, folder: &Path) -> io::Result<()> {
+        self.give_all(Dir::open(folder, FOLDER, Mode::empty())?, Some(0), 0)
+    }
+
+    /// Changes only what belongs to `former`, if that is given.
+    fn give_all(&self, mut folder: Dir, former: Option<u32>, depth: usize) -> io::Result<()> {
         check_depth(depth)?;
         let (uid, gid) = (Some(self.uid), Some(self.gid));
         let names: nix::Result<Vec<CString>> = folder
@@ -327,8 +333,14 @@ impl User {
             if matches!(name.as_bytes(), b"." | b"..") {
                 continue;
             }
+            if let Some(former) = former
+                && nix::sys::stat::fstatat(&folder, name.as_c_str(), AtFlags::AT_SYMLINK_NOFOLLOW)?.st_uid
+                    != former
+            {
+                continue;
+            }
             match Dir::openat(&folder, name.as_c_str(), FOLDER, Mode::empty()) {
-                Ok(inner) => self.give_all(inner, depth + 1)?,
+                Ok(inner) => self.give_all(inner, former, depth + 1)?,
                 Err(Errno::ENOTDIR | Errno::ELOOP) => {
                     fchownat(&folder, name.as_c_str(), uid, gid, AtFlags::AT_SYMLINK_NOFOLLOW)?;
                 }

@@ -1,6 +1,7 @@
 //! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
-use super::{Replica, StepEnd, early_exit, exit_reason};
+use super::service::has_no_port;
+use super::{Replica, StepEnd, completes, early_exit, exit_reason};
 use crate::commands::Commands;
 use crate::failure::Failure;
 use crate::health::{self, Unhealthy};
@@ -9,7 +10,7 @@ use crate::scratch::Scratch;
 use crate::{Link, LocalIngress, Report, Settings};
 use onward_formats::reason::{last_line, without_output};
 use onward_node::Live;
-use onward_runner_drivers::{Activity, ExecTarget, Handle, InstanceId, Registry, wrong_address};
+use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry, wrong_address};
 use onward_runner_host::data::database_in_tmp;
 use onward_runner_host::user::User;
 use onward_statemachine::deployments::apps::{GROUPS_FEATURE_LEVEL, Probe, Protocol, Spec};
@@ -19,19 +20,13 @@ use std::time::{Duration, UNIX_EPOCH};
 use tokio::time::Instant;
 
 /// How long a worker has to run until it counts as well.
-const WORKER_RUNS: Duration = Duration::from_secs(2);
+pub(super) const WORKER_RUNS: Duration = Duration::from_secs(2);
 /// How often the limits of a starting instance are checked.
 const LIMITS_INTERVAL: Duration = Duration::from_secs(2);
 /// How long a healthy instance has to open its port itself. Some never do, because a daemon listens on their behalf.
 const OWN_PORT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long a service without a port or a health check may be busy starting.
-const SETTLE_TIMEOUT: Duration = Duration::from_secs(60);
 const OWN_PORT_INTERVAL: Duration = Duration::from_millis(200);
 const COMMAND_NOT_FOUND: [&str; 2] = ["status 126", "status 127"];
-
-fn is_reachable(activity: &Activity) -> bool {
-    activity.listens.iter().any(|address| !address.ip().is_loopback())
-}
 
 pub(crate) struct Checker {
     pub(crate) link: Arc<dyn Link>,
@@ -60,17 +55,12 @@ impl Checker {
         let handle = Handle::from_stored(id.clone(), process.clone());
         let target = health::Target::new(&id.app, process, &release.spec, self.ingress.domain().as_deref());
         let spec = &release.spec;
-        // Many services listen nowhere, or on a port that only their clients know.
-        let has_no_port =
-            spec.service.is_some() && spec.container.port.is_none() && spec.protocol == Protocol::Tcp;
+        self.report_volumes(id, spec).await;
         let healthy = async {
-            let is_checked = self.until_image_is_healthy(id, spec).await?;
-            if has_no_port {
-                if !(is_checked && is_reachable(&self.drivers.activity(id).await)) {
-                    let _ = tokio::time::timeout(SETTLE_TIMEOUT, self.until_settled(id)).await;
-                }
-                return Ok(());
+            if spec.service.is_some() {
+                return Box::pin(self.until_service_is_ready(id, spec, &target)).await;
             }
+            self.until_image_is_healthy(id, spec).await?;
             health::until_healthy(&target, &release.spec.health).await?;
             // Servers such as Gunicorn listen before they load the app, and exit if that fails.
             if is_deploy && spec.detect && spec.protocol == Protocol::Http && spec.health.probe == Probe::Tcp
@@ -140,9 +130,16 @@ impl Checker {
                 }
             }
         };
+        let after_exit = |reason: String| {
+            if completes(spec, &reason) {
+                StepEnd::Done(Progress::Checked)
+            } else {
+                early_exit(reason)
+            }
+        };
         let result = tokio::select! {
             biased;
-            reason = gone => return early_exit(reason),
+            reason = gone => return after_exit(reason),
             why = over_limit => return Failure::permanent(format!("the instance {why}")).into(),
             result = healthy => result,
             found = settled_elsewhere => return StepEnd::Failed(Failure {
@@ -151,7 +148,7 @@ impl Checker {
             }),
         };
         if let Some(reason) = exit_reason(self.drivers.status(id).await) {
-            return early_exit(reason);
+            return after_exit(reason);
         }
         let Err(Unhealthy {
             mut reason,
@@ -162,7 +159,9 @@ impl Checker {
             return StepEnd::Done(Progress::Checked);
         };
         let activity = self.drivers.activity(id).await;
-        if !has_no_port && let Some(found) = wrong_address::detect(process, &activity) {
+        if !has_no_port(spec)
+            && let Some(found) = wrong_address::detect(process, &activity)
+        {
             return Failure::permanent(format!("{}: {by_what}; {reason}", found.reason)).into();
         }
         reason += self.platform.diagnose(!activity.listens.is_empty());
@@ -173,26 +172,29 @@ impl Checker {
         })
     }
 
-    async fn warn(&self, id: &InstanceId, text: String) {
+    /// Warns of the volumes that the start of a replica could not update from its build.
+    async fn report_volumes(&self, id: &InstanceId, spec: &Spec) {
+        for (name, path) in &spec.container.volumes {
+            let seed = self
+                .commands
+                .programs
+                .mounts
+                .store
+                .seed_of_build(spec.data_owner(&id.app), name, "");
+            if let Some(difference) = seed.difference() {
+                let advice = "keep the files that you deploy outside of the volume";
+                self.warn(id, format!("volume `{name}` at {path} {difference}; {advice}"))
+                    .await;
+            }
+        }
+    }
+
+    pub(super) async fn warn(&self, id: &InstanceId, text: String) {
         let text = format!("warning: {text}");
         self.drivers.append_log(id, &format!("onward: {text}\n")).await;
         if self.link.assignment().feature_level >= GROUPS_FEATURE_LEVEL {
             // The replica's log has the warning either way.
             let _ = self.link.report(Report::Note { id: id.clone(), text }).await;
-        }
-    }
-
-    /// Waits until a service listens or idles. A database does neither while it creates its files.
-    async fn until_settled(&self, id: &InstanceId) {
-        let mut cpu_ms = self.drivers.activity(id).await.cpu_ms;
-        loop {
-            tokio::time::sleep(WORKER_RUNS).await;
-            let activity = self.drivers.activity(id).await;
-            let is_idle = u128::from(activity.cpu_ms.abs_diff(cpu_ms)) <= WORKER_RUNS.as_millis() / 50;
-            if is_idle || is_reachable(&activity) {
-                return;
-            }
-            cpu_ms = activity.cpu_ms;
         }
     }
 
@@ -210,7 +212,11 @@ impl Checker {
 
     /// Runs the HEALTHCHECK of an image until it passes, unless the app has a check of its own. The engine would run it for the
     /// first time after half a minute. Returns whether there is such a check.
-    async fn until_image_is_healthy(&self, id: &InstanceId, spec: &Spec) -> Result<bool, Unhealthy> {
+    pub(super) async fn until_image_is_healthy(
+        &self,
+        id: &InstanceId,
+        spec: &Spec,
+    ) -> Result<bool, Unhealthy> {
         let health = &spec.health;
         if health.probe != Probe::Tcp {
             return Ok(false);

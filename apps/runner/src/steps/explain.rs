@@ -3,11 +3,15 @@
 use super::inspect::preview_note;
 use super::{Attempt, Replica};
 use crate::artifacts::source_inputs;
+use crate::commands::RELEASE_COMMAND;
 use crate::scratch::Scratch;
+use crate::unsaved_files::volume_name;
 use onward_runner_builds::{Builds, Images};
+use onward_runner_detect::{Cause, find_cause};
 use onward_runner_drivers::InstanceId;
 use onward_runner_host::diagnosis::{amend, crlf_in_tree, wrapped_archive};
-use onward_statemachine::deployments::apps::{EnvValue, ProcessName, Source, Spec};
+use onward_runner_host::logs::without_output;
+use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
 use onward_statemachine::deployments::builds::Inputs;
 use onward_statemachine::deployments::instances::{Kind, Rollout, Step};
 use std::sync::Arc;
@@ -21,7 +25,7 @@ pub(crate) struct Explainer {
 impl Explainer {
     pub(super) async fn explain(&self, attempt: Attempt<'_>, reason: String) -> String {
         let explained = match attempt.id.step {
-            Step::Building => self.explain_build(&attempt.step.rollout, &reason),
+            Step::Building => self.explain_build(&attempt.id.app, &attempt.step.rollout, &reason),
             Step::Starting | Step::Checking | Step::Switching => match attempt.replica() {
                 Some(replica) => self.explain_start(replica, &reason).await,
                 None => None,
@@ -32,7 +36,7 @@ impl Explainer {
     }
 
     /// [`Builds::make`] explains a failed build command itself, because it removes the tree.
-    fn explain_build(&self, rollout: &Rollout, reason: &str) -> Option<String> {
+    fn explain_build(&self, app: &Name, rollout: &Rollout, reason: &str) -> Option<String> {
         let Kind::Deploy { spec: Some(spec), .. } = &rollout.kind else {
             return None;
         };
@@ -41,7 +45,9 @@ impl Explainer {
         let site = spec.site.as_ref().map(|site| site.folder.as_str());
         let used = [spec.before.as_deref(), dockerfile, site];
         let used = used.into_iter().flatten().collect::<Vec<_>>().join(" ");
-        let cause = self.cause_in_tree(spec, &inputs, &used)?;
+        let is_release_command = reason.starts_with(RELEASE_COMMAND);
+        let cause = self.cause_in_tree(spec, &inputs, &used);
+        let cause = cause.or_else(|| usual_cause(app, spec, reason).filter(|_| is_release_command))?;
         Some(amend(reason, "", &format!("; {cause}")))
     }
 
@@ -65,6 +71,7 @@ impl Explainer {
         let mut advice = cause
             .or_else(|| unexpanded_path(spec, reason))
             .or_else(|| if spec.web_only { preview_note(spec) } else { None })
+            .or_else(|| usual_cause(app, spec, reason))
             .map(|cause| format!("; {cause}"))
             .unwrap_or_default();
         let name = &instance.process_name;
@@ -106,5 +113,35 @@ fn unexpanded_path(spec: &Spec, reason: &str) -> Option<String> {
         "the app's PATH contains `$`, but variables in values are not expanded; list the directories, such as \
          .venv/bin:/usr/local/bin:/usr/bin:/bin"
             .to_owned()
+    })
+}
+
+/// The lines to add, if the output shows a usual cause. A service gets what it needs from its Compose file.
+fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
+    if spec.service.is_some() {
+        return None;
+    }
+    let output = &reason[without_output(reason).len()..];
+    let has_addon = |kind: &str| spec.needs.iter().any(|it| it.starts_with(kind));
+    Some(match find_cause(output, |name| spec.env.contains_key(name))? {
+        Cause::MissingVariable(name) => {
+            format!("the app seems to need the variable {name}: run `onward env set {app} {name}=VALUE --no-deploy`, and deploy again")
+        }
+        Cause::MissingDatabase(kind, variable) if has_addon(kind) => {
+            format!("the app does not seem to use its {kind} add-on: let it connect to ${variable}")
+        }
+        Cause::MissingDatabase(kind, variable) => {
+            format!("the app seems to need a database: add `needs: [{kind}]` to onward.yaml, and let it connect to ${variable}")
+        }
+        Cause::MissingDatabaseFile => {
+            "the directory of the app's SQLite database seems to be missing: add it to onward.yaml, as in `volumes: {data: data}`".to_owned()
+        }
+        Cause::MissingDirectory(path) => {
+            let path = path.rsplit_once("/app/").map_or(path.as_str(), |(_, relative)| relative).trim_start_matches("./");
+            if path.is_empty() || path == "." || path.ends_with("/app") || path.contains("..") || (path.starts_with('/') && !spec.is_contained()) {
+                return None;
+            }
+            format!("if the app stores its data in {path}, add `volumes: {{{}: {path}}}` to onward.yaml", volume_name(path))
+        }
     })
 }

@@ -5,6 +5,7 @@ mod explain;
 mod inspect;
 mod launch;
 mod release;
+mod service;
 mod start;
 
 pub(crate) use check::Checker;
@@ -18,6 +19,8 @@ use crate::{AssignedApp, AssignedStep, Assignment, Batcher, InstanceReport, Link
 use onward_node::CallError;
 use onward_runner_drivers::{InstanceId, Status};
 use onward_runner_host::logs::without_output;
+use onward_runner_host::processes::exit;
+use onward_statemachine::deployments::apps::Spec;
 use onward_statemachine::deployments::instances::{Instance, Progress, Step};
 use onward_statemachine::deployments::releases::{self, Release};
 use std::sync::Arc;
@@ -152,6 +155,11 @@ pub(crate) fn exit_reason(status: Status) -> Option<String> {
         Status::Exited { reason } => Some(reason),
         Status::Absent => Some("the instance no longer exists on its node".to_owned()),
     }
+}
+
+/// Whether this exit completes the work of a service.
+pub(crate) fn completes(spec: &Spec, reason: &str) -> bool {
+    spec.may_complete() && without_output(reason) == exit(0)
 }
 
 /// The failure of an instance that ended before it served.

@@ -339,9 +339,11 @@ impl Releaser {
             let log = self.artifacts.builds.log_file(code.app, inputs);
             // This also creates the directory, which is missing if another node has run the build.
             onward_runner_host::logs::label::write(&log, code.app, None);
-            self.commands
+            let warning = self
+                .commands
                 .run_release_command(code.app, step.next_release, &spec, program, text, &log)
                 .await?;
+            spec.lineage.findings.notes.extend(warning);
         }
         Ok(spec.lineage.findings)
     }
@@ -375,6 +377,12 @@ impl Releaser {
         build: builds::Number,
         inputs: &Inputs,
     ) -> Result<Option<StepEnd>, CallError> {
+        // Clients follow the log as soon as the build has started, and must not get that of an earlier attempt.
+        let log = self.artifacts.builds.log_file(code.app, inputs);
+        if log.exists() && !self.artifacts.builds.has(inputs) {
+            // The build reports a log that it cannot write.
+            let _ = onward_runner_host::logs::begin(&log);
+        }
         let started = Report::BuildStarted {
             app: code.app.clone(),
             build,

@@ -1,6 +1,6 @@
 //! Starts an instance, and prepares it for traffic once it is healthy.
 
-use super::{Replica, StepEnd, early_exit, exit_reason};
+use super::{Replica, StepEnd, completes, early_exit, exit_reason};
 use crate::Link;
 use crate::backups::Backups;
 use crate::data::AppData;
@@ -11,7 +11,7 @@ use crate::programs::Programs;
 use onward_node::CallError;
 use onward_runner_drivers::{Program, ProgramKind, Registry, Status};
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::instances::{Progress, State};
+use onward_statemachine::deployments::instances::{Process, Progress, State};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -82,6 +82,17 @@ impl Starter {
             Status::Running(handle) => Ok(StepEnd::Done(Progress::Started {
                 process: handle.to_stored(),
             })),
+            // It has no address any more, and the exit is reported once the rollout has made it the app's replica.
+            Status::Exited { reason } if completes(&release.spec, &reason) => {
+                Ok(StepEnd::Done(Progress::Started {
+                    process: Process {
+                        address: std::net::Ipv4Addr::LOCALHOST.to_string(),
+                        port: 0,
+                        pid: 0,
+                        start_ticks: 0,
+                    },
+                }))
+            }
             Status::Exited { reason } => Ok(early_exit(reason)),
             Status::Absent => Err(Failure::transient("the app's process did not start")),
         }
@@ -90,7 +101,11 @@ impl Starter {
     /// The report of this step switches the routes. The app's data are reported first, so that they count as missing if this node
     /// is lost right afterwards.
     pub(super) async fn switch(&self, Replica { id, app, .. }: Replica<'_>) -> Result<StepEnd, CallError> {
-        if let Some(reason) = exit_reason(self.drivers.status(id).await) {
+        if let Some(reason) = exit_reason(self.drivers.status(id).await)
+            && !app
+                .release(id.release)
+                .is_some_and(|it| completes(&it.spec, &reason))
+        {
             return Ok(early_exit(reason));
         }
         if let Err(failure) = self.backups.restore_dump(id, &app.declared).await {

@@ -112,8 +112,8 @@ pub struct Set {
     /// --mount=type=secret,id=NAME`; may be repeated
     #[arg(long, value_name = "NAME=SECRET", value_parser = change, help_heading = SOURCE)]
     pub(super) build_secret: Vec<LabelChange>,
-    /// Ignore the image's ENTRYPOINT or HEALTHCHECK; by default, the app's commands are passed to the ENTRYPOINT
-    #[arg(long, value_name = "INSTRUCTION", value_delimiter = ',', value_parser = ["entrypoint", "healthcheck"], help_heading = SOURCE)]
+    /// Ignore the image's ENTRYPOINT or HEALTHCHECK, or add no init process; by default, the app's commands are passed to the ENTRYPOINT
+    #[arg(long, value_name = "INSTRUCTION", value_delimiter = ',', value_parser = ["entrypoint", "healthcheck", "init"], help_heading = SOURCE)]
     pub(super) ignore: Option<Vec<String>>,
     /// Enable sticky sessions: use a cookie to keep each client on the same replica
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = ROUTING)]

@@ -155,7 +155,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if let Some(present) = &present {
         for field in reset_by_push(&present.repository_fields, &changes) {
             session.output.message(&format!(
-                "warning: onward.yaml sets `{}`, so the next push resets it; change it in that file instead",
+                "warning: onward.yaml also sets `{}`; your value stays until a push changes that field",
                 printable(field)
             ));
         }

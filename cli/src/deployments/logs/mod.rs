@@ -2,15 +2,21 @@
 
 mod printer;
 
+use super::compose::{service_name, services};
 use crate::shell::MORE;
 use crate::shell::{Failure, Result, Session, moment};
 use chrono::{DateTime, Local};
 use clap::Args;
-use onward_api_client::client::{LogFilter, Logs as Parts, WhichLogs};
+use futures::stream::{self, BoxStream, StreamExt};
+use onward_api_client::client::{Consistency, Error, LogFilter, Logs as Source, WhichLogs};
 use onward_api_client::wire::Time;
+use onward_api_client::wire::latest::apps::App;
+use onward_api_client::wire::rollouts::LogPart;
 use printer::{Printer, Style};
 use regex::bytes::Regex;
 use std::pin::pin;
+
+type Parts = BoxStream<'static, std::result::Result<LogPart, Error>>;
 
 /// Arguments of `logs`.
 #[derive(Debug, Args)]
@@ -96,6 +102,12 @@ pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: L
         arguments.requests,
     );
     let is_one = which.instance.is_some() || which.previous;
+    // What any server knows is enough to choose the format.
+    let local = session.client.clone().with_consistency(Consistency::Local);
+    let found = local.app_get(&app).await.ok().map(|it| it.value);
+    let has_several = found.as_ref().is_some_and(|it| !it.serving.others.is_empty());
+    let group = found
+        .filter(|it| !it.spec.services.is_empty() && which.instance.or(which.build).or(which.run).is_none());
     let is_marked = if arguments.raw || session.output.structured() {
         false
     } else if which.build.or(which.run).is_some() {
@@ -104,9 +116,13 @@ pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: L
         arguments.timestamps
             || session.output.terminal()
             || filter != LogFilter::default()
-            || !is_one && has_several(session, &app).await
+            || group.is_some()
+            || !is_one && has_several
     };
-    let logs = session.client.app_logs_filtered(&app, which, filter).await?;
+    let logs = match group {
+        Some(group) => of_services(session, &group, which, filter).await?,
+        None => parts(session.client.app_logs_filtered(&app, which, filter).await?),
+    };
     show(
         session,
         logs,
@@ -124,22 +140,44 @@ pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: L
     .await
 }
 
-/// Whether several copies of an app run, as far as any replica knows.
-async fn has_several(session: &Session<'_>, app: &str) -> bool {
-    let client = session
-        .client
-        .clone()
-        .with_consistency(onward_api_client::client::Consistency::Local);
-    client
-        .app_get(app)
-        .await
-        .is_ok_and(|app| !app.value.serving.others.is_empty())
+fn parts(source: Source) -> Parts {
+    let next = async |mut source: Source| Ok(source.next().await?.map(|part| (part, source)));
+    stream::try_unfold(source, next).boxed()
+}
+
+/// The logs of a group's services, each of which appears as a process.
+async fn of_services(
+    session: &Session<'_>,
+    group: &App,
+    which: WhichLogs,
+    filter: LogFilter,
+) -> Result<Parts> {
+    let mut all = Vec::new();
+    for app in services(session, group).await? {
+        let source = match session
+            .client
+            .app_logs_filtered(&app.name, which.clone(), filter.clone())
+            .await
+        {
+            // It has not run yet.
+            Err(error) if error.is_not_found() => continue,
+            source => source?,
+        };
+        let service = service_name(&app).to_owned();
+        all.push(parts(source).map(move |part| {
+            let mut part = part?;
+            part.ended = part.ended.map(|how| format!("service `{service}`: {how}"));
+            part.process = Some(service.clone());
+            Ok(part)
+        }));
+    }
+    Ok(stream::select_all(all).boxed())
 }
 
 /// Prints the selected output of an app as it was written.
 pub(super) async fn watch(session: &mut Session<'_>, app: &str, which: WhichLogs) -> Result {
     let follow = which.follow;
-    let logs = session.client.app_logs(app, which).await?;
+    let logs = parts(session.client.app_logs(app, which).await?);
     show(
         session,
         logs,
@@ -182,7 +220,7 @@ async fn print(
     let mut closed = pin!(session.output.closed());
     loop {
         let part = tokio::select! {
-            part = logs.next() => part?,
+            part = logs.next() => part.transpose()?,
             _ = &mut interrupted, if follow => None,
             () = &mut closed => None,
         };

@@ -43,8 +43,10 @@ const TEXTS: [&str; 35] = [
 ];
 
 pub(super) fn is_text(within: bool, key: &str) -> bool {
-    // `service` is a name in some kinds, and an object with this flag in an app.
-    (within && key != "one_off") || TEXTS.contains(&key) || key.ends_with("_base64")
+    // `service` is a name in some kinds, and an object with these flags in an app.
+    (within && !["one_off", "optional_port"].contains(&key))
+        || TEXTS.contains(&key)
+        || key.ends_with("_base64")
 }
 
 /// Whether a number or a boolean appears where a string is expected.

@@ -18,7 +18,7 @@ const FILE_BYTES_MAX: u64 = 1 << 20;
 const SECTIONS: [&str; 5] = ["services", "volumes", "networks", "secrets", "configs"];
 
 pub(crate) struct Loader<'a> {
-    options: &'a Options,
+    pub(crate) options: &'a Options,
     /// The canonical form of [`Options::directory`].
     root: PathBuf,
     files: Vec<PathBuf>,

@@ -9,6 +9,7 @@ use crate::variables::secrets::{Secret, is_sensitive};
 use onward_formats::secret_placeholder;
 use serde_json::json;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 impl Service<'_, '_> {
     /// A variable without a value has that of the project's variable, if any.
@@ -32,10 +33,13 @@ impl Service<'_, '_> {
             let path = file.require("path")?.path()?;
             let is_raw = file.take_text("format")?.as_deref() == Some("raw");
             let loader = &mut self.project.loader;
-            if file.take_flag("required")? == Some(false) && loader.find(&path, &file.at)?.is_none() {
+            let is_missing = loader.find(&path, &file.at)?.is_none();
+            if file.take_flag("required")? == Some(false) && is_missing {
                 continue;
             }
-            if is_raw {
+            if is_missing && loader.options.is_confined {
+                all.extend(self.instead_of_env_file(&path, &file)?);
+            } else if is_raw {
                 let text = loader.text(&path, &path, &file.at)?.0;
                 let pairs = text
                     .lines()
@@ -66,6 +70,26 @@ impl Service<'_, '_> {
             }
         }
         Ok(())
+    }
+
+    /// Git usually ignores a file with passwords, so the variables of a pushed project's group take its place.
+    fn instead_of_env_file(&mut self, path: &Path, file: &Node) -> Result<Vec<(String, String)>> {
+        let loader = &mut self.project.loader;
+        let (options, shown, group) = (loader.options, loader.shown(path), &self.project.name);
+        let names = options.variables.keys().chain(options.secret_variables.keys());
+        let variables =
+            Vec::from_iter(names.filter_map(|name| Some((name.clone(), loader.variables.get(name)?))));
+        if variables.is_empty() {
+            return Err(file.at.note(format!(
+                "file {shown} is not in the repository; store its variables with `onward app set {group} --env-file {shown}`"
+            )));
+        }
+        let warning = format!(
+            "{shown} is not in the repository, so `{}` gets all variables of app `{group}`",
+            self.name
+        );
+        self.project.warn(&file.at, warning);
+        Ok(variables)
     }
 
     fn secret_of_placeholder(&mut self, text: &str) -> Option<String> {

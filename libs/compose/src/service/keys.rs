@@ -33,7 +33,7 @@ pub(crate) const FILE: Keys = Keys {
     refused: "",
 };
 pub(crate) const SERVICE: Keys = Keys {
-    accepted: "links attach develop init exclude_from_hc",
+    accepted: "links attach develop exclude_from_hc",
     ignored: "annotations blkio_config cpu_count cpu_percent cpu_period cpu_quota cpu_rt_period cpu_rt_runtime \
         cpu_shares cpuset dns dns_opt dns_search domainname external_links group_add label_file labels \
         logging mac_address mem_swappiness memswap_limit models oom_kill_disable oom_score_adj pids_limit \

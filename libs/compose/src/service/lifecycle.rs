@@ -1,7 +1,8 @@
-//! Start order, one-off services and health checks.
+//! Start order, restarts, the init process and health checks.
 
 use super::{Service, keys};
 use crate::report::Result;
+use crate::variables::coolify::Address;
 use serde_json::json;
 
 /// Compose waits forever for a service to listen. A deploy waits at least this long.
@@ -12,9 +13,18 @@ const HEALTHY: &str = "service_healthy";
 
 impl Service<'_, '_> {
     pub(super) fn order(&mut self) -> Result {
-        let dependencies = self.project.dependencies(self.written())?;
-        if !dependencies.is_empty() {
-            self.spec["service"]["depends_on"] = json!(dependencies);
+        let (awaited, started): (Vec<_>, Vec<_>) = self
+            .project
+            .dependencies(self.written())?
+            .into_iter()
+            .partition(|name| {
+                let condition = self.written().get("depends_on").get(name).get("condition");
+                !self.project.follows_compose || matches!(condition.as_text(), Some(HEALTHY | COMPLETED))
+            });
+        for (field, names) in [("depends_on", awaited), ("starts_after", started)] {
+            if !names.is_empty() {
+                self.spec["service"][field] = json!(names);
+            }
         }
         for dependency in self.rest.take_map("depends_on")?.values() {
             let condition = dependency.get("condition");
@@ -28,6 +38,10 @@ impl Service<'_, '_> {
             }
             self.project.account_for(dependency, &keys::DEPENDENCY);
         }
+        Ok(())
+    }
+
+    pub(super) fn restart(&mut self) -> Result {
         let restart = self.rest.take("restart").unwrap_or_default();
         let is_awaited_as = |condition| {
             self.project.services.values().any(|other| {
@@ -40,9 +54,37 @@ impl Service<'_, '_> {
                 .iter()
                 .any(|key| !self.written().get(key).is_null());
         let is_declared = !self.rest.get("x-onward").get("service").get("one_off").is_null();
-        if is_awaited_as(COMPLETED) {
+        let is_one_off = is_awaited_as(COMPLETED);
+        if is_one_off {
             self.spec["service"]["one_off"] = json!(true);
-        } else if matches!(restart.as_text(), Some("no" | "false")) && !is_declared {
+        }
+        if self.project.follows_compose {
+            let policy = restart.as_text().unwrap_or("no");
+            let completes = match policy.split(':').next() {
+                Some("no" | "false" | "on-failure" | "") => true,
+                Some("always" | "unless-stopped") => false,
+                _ => {
+                    return Err(restart
+                        .at
+                        .note("expected no, always, on-failure or unless-stopped"));
+                }
+            };
+            // A server that stayed down would be an outage without an alarm.
+            let is_reached =
+                is_server || !self.rest.get("x-onward").get("routes").is_null() || self.declares_address();
+            let may_complete = completes && !is_reached && self.spec["single"] == true;
+            self.spec["service"]["restart"] = json!(if may_complete { "on_failure" } else { "always" });
+            if matches!(restart.as_text(), Some("no" | "false")) && !is_one_off && !is_declared {
+                let cause = if may_complete { "fails" } else { "exits" };
+                self.project.warn(
+                    &restart.at,
+                    format!(
+                        "`{}` is restarted if it {cause}; to run it only once in each deploy, add `x-onward: {{service: {{one_off: true}}}}`",
+                        self.name
+                    ),
+                );
+            }
+        } else if matches!(restart.as_text(), Some("no" | "false")) && !is_one_off && !is_declared {
             self.spec["service"]["one_off"] = json!(!is_server);
             let effect = if is_server {
                 "is restarted if it exits"
@@ -58,6 +100,28 @@ impl Service<'_, '_> {
             );
         }
         Ok(())
+    }
+
+    fn declares_address(&self) -> bool {
+        let mut variables = self.written().get("environment").entries();
+        variables.any(|(name, _)| Address::parse(name).is_some())
+    }
+
+    pub(super) fn init(&mut self) -> Result {
+        let has_init = self
+            .rest
+            .take_flag("init")?
+            .unwrap_or(!self.project.follows_compose);
+        if !has_init && self.project.has_current_fields() {
+            self.ignore("init");
+        }
+        Ok(())
+    }
+
+    fn ignore(&mut self, instruction: &str) {
+        let mut ignored = self.spec["ignore"].as_array().cloned().unwrap_or_default();
+        ignored.insert(0, json!(instruction));
+        self.spec["ignore"] = json!(ignored);
     }
 
     pub(super) fn health(&mut self) -> Result {
@@ -91,7 +155,7 @@ impl Service<'_, '_> {
         let command = match words[..] {
             [] => return Ok(()),
             ["NONE", ..] => {
-                self.spec["ignore"] = json!(["healthcheck"]);
+                self.ignore("healthcheck");
                 return Ok(());
             }
             ["CMD", ..] => words[1..].to_vec(),

@@ -38,6 +38,8 @@ pub(crate) fn translate(project: &mut Translation<'_>, name: &str) -> Value {
         Service::process,
         Service::resources,
         Service::order,
+        Service::restart,
+        Service::init,
         Service::health,
         Service::ports,
         Service::environment,

@@ -152,16 +152,61 @@ impl Service<'_, '_> {
                 format!("volume `{name}` is not defined in the top-level `volumes`; check its spelling"),
             );
         }
-        let mut others = self
+        let similar = self
             .all_mounts()
             .filter(|it| bound_path(it).is_none())
-            .filter_map(|it| it.get("source").as_text());
-        match others.find(|other| *other != name && label(other) == label(name)) {
+            .filter_map(|it| it.get("source").as_text())
+            .find(|other| *other != name && label(other) == label(name));
+        match similar {
             Some(other) => Err(source.at.note(format!(
                 "the names of volumes `{name}` and `{other}` are too similar; rename one"
             ))),
-            None => Ok(short_label(name)),
+            None => self.stored_volume(source, name),
         }
+    }
+
+    /// A volume is stored under its key. One with a `name` keeps the key that it had first.
+    fn stored_volume(&mut self, source: &Node, key: &str) -> Result<String> {
+        let declared = self.project.model.get("volumes");
+        let known = &self.project.loader.options.deployed.volume_names;
+        let name_of = |key: &str| declared.get(key).get("name").as_text();
+        let volume_of = |key: &str| {
+            let earlier = name_of(key).and_then(|name| known.get(name).cloned());
+            // Keys that have the same name are one volume.
+            let mut keys = declared.entries().map(|(other, _)| other.as_str());
+            let first = keys.find(|other| name_of(key).is_some() && name_of(other) == name_of(key));
+            earlier.unwrap_or_else(|| short_label(first.unwrap_or(key)))
+        };
+        let volume = volume_of(key);
+        let is_different =
+            |other: &str| other != key && (name_of(key).is_none() || name_of(other) != name_of(key));
+        if let Some((other, _)) = declared
+            .entries()
+            .find(|(other, _)| is_different(other) && volume_of(other) == volume)
+        {
+            return Err(source.at.note(format!(
+                "volumes `{key}` and `{other}` would have the same files, because one of them was called `{volume}` before; choose another key"
+            )));
+        }
+        if let Some(name) = name_of(key).filter(|_| self.project.has_current_fields()) {
+            self.project.volume_names.insert(name.to_owned(), volume.clone());
+        }
+        Ok(volume)
+    }
+
+    /// The volume that `x-onward.host_paths` assigns to a path of the host.
+    fn volume_of_host_path(&self, text: &str) -> Result<Option<String>> {
+        // The longest prefix is the last.
+        for (prefix, volume) in self.project.host_paths.iter().rev() {
+            if let Ok(rest) = Path::new(text).strip_prefix(prefix) {
+                let name = volume.text()?;
+                return Ok(Some(match rest.to_string_lossy() {
+                    rest if rest.is_empty() => short_label(name),
+                    rest => hashed_label(&format!("{name}/{rest}")),
+                }));
+            }
+        }
+        Ok(None)
     }
 
     fn is_for_coolify(&self) -> bool {
@@ -247,10 +292,13 @@ impl Service<'_, '_> {
             );
             return Ok(Value::Null);
         }
+        if let Some(volume) = self.volume_of_host_path(text)? {
+            return Ok(json!({"volume": volume}));
+        }
         let is_outside = text.starts_with('~')
             || (Path::new(text).has_root() && !path.starts_with(&self.project.loader.directory));
         if is_outside && content.is_none() {
-            return Err(at.note(format!("the host path {text} is refused: apps get no access to the host; use a named volume or a relative path")));
+            return Err(at.note(format!("the host path {text} is refused: apps get no access to the host; to store its files in a volume, add `x-onward: {{host_paths: {{{text}: NAME}}}}` at the top level")));
         }
         let same = || {
             self.all_mounts()

@@ -155,12 +155,12 @@ impl Service<'_, '_> {
         let guessed = candidates
             .map(|it| it.target)
             .min_by_key(|target| !USUALLY_HTTP.contains(target));
-        let mut http = extension
+        let named = extension
             .get("port")
             .number()
             .ok()
-            .or(declared.iter().find_map(|port| *port))
-            .or(guessed);
+            .or(declared.iter().find_map(|port| *port));
+        let mut http = named.or(guessed);
         if extension.get("protocol").as_text() == Some("tcp") {
             http = None;
         } else if guessed.is_some() || !declared.is_empty() {
@@ -168,6 +168,9 @@ impl Service<'_, '_> {
         }
         if let Some(port) = http {
             self.spec["port"] = json!(port);
+            if named.is_none() && self.project.has_current_fields() {
+                self.spec["service"]["optional_port"] = json!(true);
+            }
         }
         let auth = extension.get("auth");
         let has_sign_in = auth.as_text().is_some() || auth.entries().next().is_some();

@@ -179,6 +179,10 @@ pub(super) fn configure(source: &Source<'_>, package: &Package, manager: &Manage
         outputs.push(TOOLS);
         plan.path.push(TOOLS_BIN);
     }
+    if matches!(manager, Manager::Pnpm(_)) {
+        // Before a script, pnpm 11 would install again what was installed in another directory.
+        plan.set_everywhere("PNPM_CONFIG_VERIFY_DEPS_BEFORE_RUN", "false");
+    }
     if matches!(manager, Manager::Berry(_)) {
         // Plug'n'Play would load packages from the build's cache at run time.
         plan.set_everywhere("YARN_NODE_LINKER", "node-modules");

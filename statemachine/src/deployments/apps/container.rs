@@ -54,6 +54,8 @@ fields! {
 pub enum Instruction {
     Entrypoint,
     Healthcheck,
+    /// The init process that Onward adds. From feature level 13 on.
+    Init,
 }
 
 /// Checks the tag or digest of an image.

@@ -16,6 +16,7 @@ pub const GROUPS_FEATURE_LEVEL: u32 = 12;
 /// The maximum number of services in a group.
 const SERVICES_MAX: usize = 50;
 const COMPOSE_FILES_MAX: usize = 16;
+const VOLUME_NAMES_MAX: usize = 256;
 
 /// The place of an app in a group.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +29,33 @@ pub struct Service {
     pub depends_on: BTreeSet<String>,
     /// Whether it runs to completion in each deploy, instead of having replicas.
     pub is_one_off: bool,
+    /// Stored as a separate field of the declaration.
+    #[serde(skip)]
+    pub lifecycle: Lifecycle,
+}
+
+/// How a service starts and ends. From feature level 13 on.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Lifecycle {
+    /// The services that must have started before it does, whether or not they are healthy.
+    pub starts_after: BTreeSet<String>,
+    /// `None` has the effect of `Always`, and marks a service that keeps the life cycle of 0.3.0.
+    pub restart: Option<Restart>,
+    /// Whether it may be healthy although nothing listens on its port.
+    pub is_port_optional: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Restart {
+    Always,
+    /// The service is complete when it exits with status 0.
+    OnFailure,
+}
+
+impl Service {
+    fn dependencies(&self) -> BTreeSet<String> {
+        &self.depends_on | &self.lifecycle.starts_after
+    }
 }
 
 impl Spec {
@@ -37,6 +65,12 @@ impl Spec {
 
     pub fn is_one_off(&self) -> bool {
         self.service.as_ref().is_some_and(|service| service.is_one_off)
+    }
+
+    /// Whether its replica is not restarted after it has exited with status 0.
+    pub fn may_complete(&self) -> bool {
+        let restart = self.service.as_ref().and_then(|it| it.lifecycle.restart);
+        restart == Some(Restart::OnFailure) && self.is_single()
     }
 
     pub fn has_replicas(&self) -> bool {
@@ -107,6 +141,16 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
             "must be a list of at most 16 relative paths, such as `[compose.yaml]`",
         );
     }
+    if spec.volume_names.len() > VOLUME_NAMES_MAX {
+        return refuse(
+            "volume_names",
+            &format!("too many names (maximum {VOLUME_NAMES_MAX})"),
+        );
+    }
+    for (name, volume) in &spec.volume_names {
+        check_name("volume_names", name)?;
+        check_label("name of a volume", volume)?;
+    }
     if !spec.is_group() && spec.service.is_none() {
         return Ok(());
     }
@@ -165,6 +209,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     }
     check_name("service.name", &service.name)?;
     check_names("service.aliases", &service.aliases)?;
+    check_names("service.starts_after", &service.lifecycle.starts_after)?;
     check_names("service.depends_on", &service.depends_on)
 }
 
@@ -202,12 +247,12 @@ pub(super) fn check_membership(
     let mut edges = BTreeMap::from_iter(
         others
             .filter_map(|(_, row)| row.spec.service)
-            .map(|it| (it.name, it.depends_on)),
+            .map(|it| (it.name.clone(), it.dependencies())),
     );
     if edges.contains_key(&service.name) {
         return refuse("service.name", "another app in the group has this name").map_err(Stop::Refuse);
     }
-    let mut reached = service.depends_on.clone();
+    let mut reached = service.dependencies();
     while let Some(next) = reached.pop_first() {
         if next == service.name {
             return refuse("service.depends_on", "the dependencies form a cycle").map_err(Stop::Refuse);

@@ -55,7 +55,7 @@ pub use event::Event;
 pub(crate) use event::evolve;
 pub(crate) use family::rederived;
 pub use fields::Effect;
-pub use groups::{GROUPS_FEATURE_LEVEL, Service, data_owner, members};
+pub use groups::{GROUPS_FEATURE_LEVEL, Lifecycle, Restart, Service, data_owner, members};
 pub(crate) use hosts::{foreign_owner, hosts_outside, own_routes};
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use options::{ContainerOptions, Content, HealthCommand, Mount};
@@ -70,7 +70,7 @@ pub use site::Site;
 pub use source::{Source, pushed_to};
 pub(crate) use types::TABLES;
 pub use types::*;
-pub use validate::{check_reference, check_repository, is_variable_name};
+pub use validate::{check_reference, check_repository, is_build_variable_name, is_variable_name};
 
 use crate::core::{Fault, View};
 

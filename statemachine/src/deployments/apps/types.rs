@@ -171,6 +171,8 @@ fields! {
         pub service: Option<Box<super::Service>> => Release,
         /// The Compose files from which each push declares the group's services.
         pub compose: Vec<String> => Live,
+        /// For a group, the volume that each `name` in its Compose files stands for.
+        pub volume_names: BTreeMap<String, String> => Live,
     }
 }
 
@@ -222,6 +224,7 @@ impl Spec {
             services: BTreeSet::new(),
             service: None,
             compose: Vec::new(),
+            volume_names: BTreeMap::new(),
         }
     }
 

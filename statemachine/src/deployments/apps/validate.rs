@@ -354,8 +354,17 @@ impl VariableNames {
 
 /// Whether every app may have a variable of this name, on nodes of every release.
 pub fn is_variable_name(name: &str) -> bool {
+    is_allowed(name, VariableNames::Uppercase)
+}
+
+/// Whether every build may have a variable of this name.
+pub fn is_build_variable_name(name: &str) -> bool {
+    is_allowed(name, VariableNames::Shell)
+}
+
+fn is_allowed(name: &str, names: VariableNames) -> bool {
     let env = Env::from([(name.to_owned(), EnvValue::Plain(String::new()))]);
-    check_env("env", &env, false, VariableNames::Uppercase).is_ok()
+    check_env("env", &env, false, names).is_ok()
 }
 
 fn check_env(

@@ -157,12 +157,17 @@ pub enum Command {
         rollout: RolloutNumber,
         reason: String,
     },
+    /// Make a release of a group from those that its services have once their deploys are done. From feature level 13 on.
+    RecordServices { app: Name },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::Deploy { .. } | Command::Rollback { .. } | Command::Release { .. } => DiskEffect::Grows,
+            Command::Deploy { .. }
+            | Command::Rollback { .. }
+            | Command::Release { .. }
+            | Command::RecordServices { .. } => DiskEffect::Grows,
             Command::Restart { .. }
             | Command::Fill { .. }
             | Command::Assign { .. }
@@ -197,6 +202,16 @@ impl Properties for Command {
 
     fn feature_level(&self) -> u32 {
         match self {
+            Command::RecordServices { .. }
+            | Command::ReportEnded {
+                ending: Ending::Completed,
+                ..
+            } => deployments::data::SAFEGUARDS_FEATURE_LEVEL,
+            Command::ReportEndings { reports, .. }
+                if reports.iter().any(|it| it.ending == Ending::Completed) =>
+            {
+                deployments::data::SAFEGUARDS_FEATURE_LEVEL
+            }
             Command::Fill { .. } | Command::Trim { .. } => deployments::FEATURE_LEVEL,
             Command::Cancel { .. } => FEATURE_LEVEL,
             Command::Replace { .. }
@@ -246,6 +261,7 @@ impl Needs for Command {
             }
             // Only members propose these commands.
             Command::Assign { .. }
+            | Command::RecordServices { .. }
             | Command::Add { .. }
             | Command::Retire { .. }
             | Command::ReportUnwell { .. }
@@ -432,6 +448,7 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
             replaces,
             reason,
         } => switch::fill(view, app, *replaces, reason),
+        Command::RecordServices { app } => request::record_services(view, ctx, app),
         Command::Trim { app } => switch::trim(view, app),
         Command::Release { app, code } => request::release(view, ctx, app, code),
         Command::Add { app, process, reason } => switch::add(view, app, process, reason),

@@ -3,7 +3,7 @@
 use super::groups::Member;
 use super::types::*;
 use super::wanted::{running_as, wanted};
-use super::{routing, scaling};
+use super::{is_complete, routing, scaling};
 use crate::core::{Fault, Millis, NodeId, Order, Range, View};
 use crate::deployments::apps::{self, App, Effect, Name, ProcessName, Spec};
 use crate::deployments::{agents, data, releases};
@@ -82,7 +82,7 @@ pub fn trouble(view: &dyn View, name: &Name, app: &App, serving: &Serving) -> Re
         if serving.release.is_some() {
             let replaced =
                 is_being_replaced(view, name, serving)? || is_worker_restarting(view, name, serving)?;
-            if is_dormant || !app.spec.has_replicas() {
+            if is_dormant || !app.spec.has_replicas() || is_complete(view, name)? {
                 return Ok(
                     pending.or(failed_deploy(view, name)?.map(|rollout| Trouble::DeployFailed { rollout }))
                 );
@@ -243,7 +243,7 @@ pub fn condition(view: &dyn View, name: &Name, app: &App) -> Result<Option<Condi
         return Ok(None);
     };
     let availability = routing::availability(view, name, app, &serving)?;
-    let is_complete = !app.spec.has_replicas()
+    let is_complete = (!app.spec.has_replicas() || is_complete(view, name)?)
         && serving.release.is_some()
         && !Member::all(view, name)?.iter().any(Member::is_down);
     Ok(Some(Condition {

@@ -4,14 +4,22 @@ use super::command::{Refusal, refuse};
 use super::types::*;
 use super::wanted::running_as;
 use super::{Command, Event, LAUNCH_MAX, query, switch};
-use crate::core::{Accepted, Context, Decision, Fault, NodeId, View};
+use crate::core::{Accepted, Context, Decision, Fault, NodeId, Table, View};
 use crate::deployments::apps::Name;
 use crate::deployments::{knows_processes, releases};
+use crate::keys;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 /// The most crashes that delay the restarts of an app with several processes, all of which wait for the one that crashes.
 const SHARED_CRASHES_MAX: u32 = 7;
+
+pub(super) const COMPLETED: Table<Name, ()> = Table::new(keys::COMPLETED_SERVICES, "completed services");
+
+/// Whether a service has exited successfully, and needs no replica until its next rollout.
+pub fn is_complete(view: &dyn View, app: &Name) -> Result<bool, Fault> {
+    COMPLETED.contains(view, app)
+}
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndReport {
@@ -89,6 +97,19 @@ pub(super) fn report_one(
     }
 }
 
+/// Whether a successful exit completes a service: its replica is the only one, and no other is on its way.
+fn completes(view: &dyn View, app: &Name, serving: &Serving, report: &EndReport) -> Result<bool, Fault> {
+    let is_replaced = match serving.rollout {
+        Some(number) => ROLLOUTS.expect(view, &(app.clone(), number))?.step != Step::Draining,
+        None => false,
+    };
+    Ok(
+        matches!(&serving.active[..], [only] if only.ordinal == report.ordinal)
+            && !is_replaced
+            && running_as(view, app, Some(report.release))?.may_complete(),
+    )
+}
+
 /// Outdated reports are ignored, so that one of them does not discard the others.
 pub(super) fn report_all(
     view: &dyn View,
@@ -111,7 +132,11 @@ pub(super) fn report_all(
     let mut serving = SERVING.expect(view, app)?;
     let mut events = Vec::new();
     for (report, row) in ended.values() {
-        let was_halted = report.ending == Ending::Stopped && knows_processes(view)?;
+        let ending = match report.ending.clone() {
+            Ending::Completed if !completes(view, app, &serving, report)? => Ending::Stopped,
+            ending => ending,
+        };
+        let was_halted = matches!(ending, Ending::Stopped | Ending::Completed) && knows_processes(view)?;
         let mut restart_at = None;
         if row.state == State::Active && !was_halted {
             let is_alone = running_as(view, app, Some(report.release))?.process_names().len() == 1;
@@ -127,7 +152,7 @@ pub(super) fn report_all(
             app: app.clone(),
             release: report.release,
             ordinal: report.ordinal,
-            ending: report.ending.clone(),
+            ending,
             reason: bounded(&report.reason, REASON_BYTES_MAX),
             restart_at,
         });

@@ -1,6 +1,7 @@
 //! Applies the events of rollouts and instances to the state.
 
 use super::delegation::{DELEGATIONS, Delegation};
+use super::endings::COMPLETED;
 use super::hooks::{HOOK_RUNS, HookRun};
 use super::reservations::RESERVATIONS;
 use super::scaling::{PENDING, SCALING, Scaling};
@@ -284,6 +285,7 @@ impl Writer<'_, '_> {
         if let Some(old) = number.0.checked_sub(ROLLOUTS_KEPT_MAX) {
             ROLLOUTS.delete(self.txn, &(app.clone(), RolloutNumber(old)));
         }
+        self.delete_existing(&COMPLETED, app)?;
         let serving = self.serving_or_new()?;
         serving.rollout = Some(*number);
         serving.last_rollout = *number;
@@ -450,12 +452,15 @@ impl Writer<'_, '_> {
         let instance = self.change_instance(key, |row| {
             row.state = match ending {
                 Ending::Lost => State::Lost,
-                Ending::Stopped | Ending::Exited => State::Stopped,
+                Ending::Stopped | Ending::Exited | Ending::Completed => State::Stopped,
             };
             row.ended_at = Some(now);
             row.reason = Some(reason.to_owned());
         })?;
         self.delete_existing(&RESERVATIONS, &(instance.node.0, app.clone(), key.1))?;
+        if *ending == Ending::Completed {
+            COMPLETED.put(self.txn, app, &());
+        }
         self.inactive.insert(key.1);
         self.ended.insert(key);
         let serving = self.serving()?;
@@ -528,6 +533,7 @@ impl Writer<'_, '_> {
         self.delete_existing(&SCALING, app)?;
         self.delete_existing(&PENDING, app)?;
         self.delete_existing(&PREFERRED, app)?;
+        self.delete_existing(&COMPLETED, app)?;
         private::write(self.txn, app, None)
     }
 }

@@ -1,11 +1,11 @@
 //! The rollouts of groups. A group's rollout begins those of its services in the same revision, and ends after them.
 
 use super::request::{last_change, rollback_target};
-use super::{ATTEMPTS_MAX, Code, Command, Kind, Rollout, Serving, Step, needs_deploy, query};
+use super::{ATTEMPTS_MAX, Code, Command, Kind, Rollout, Serving, Step, is_complete, needs_deploy, query};
 use crate::core::{Fault, View};
 use crate::deployments::apps::{self, App, Name, Spec};
-use crate::deployments::{builds, releases};
-use crate::{Command as AnyCommand, secrets};
+use crate::deployments::{builds, data, releases};
+use crate::{Command as AnyCommand, secrets, system};
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,6 +24,9 @@ const LIVE_FIELDS: [&str; 11] = [
     "route_options",
     "single",
 ];
+
+/// The attempts of a service that exits while others start. With their backoff, they take about 25 minutes.
+const EARLY_ATTEMPTS_MAX: u32 = 15;
 
 /// Why a rollout in a group cannot continue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -56,6 +59,7 @@ pub struct Member {
     pub row: App,
     pub serving: Serving,
     pub rollout: Option<Rollout>,
+    is_complete: bool,
 }
 
 impl Member {
@@ -67,6 +71,7 @@ impl Member {
                 .rollout
                 .map_or(Ok(None), |number| query::rollout(view, &app, number))?;
             all.push(Member {
+                is_complete: is_complete(view, &app)?,
                 app,
                 row,
                 serving,
@@ -82,13 +87,34 @@ impl Member {
             && self.row.spec.has_replicas()
             && self.serving.release.is_some()
             && self.serving.active.is_empty()
+            && !self.is_complete
+    }
+
+    fn is_named_in(&self, names: &BTreeSet<String>) -> bool {
+        self.row
+            .spec
+            .service
+            .as_ref()
+            .is_some_and(|it| names.contains(&it.name))
+    }
+
+    /// Whether its next replica has yet to make its first attempt.
+    fn is_about_to_start(&self) -> bool {
+        let is_early = |it: &Rollout| {
+            it.failures == 0
+                && matches!(
+                    it.step,
+                    Step::Queued | Step::Fetching | Step::Building | Step::Starting
+                )
+        };
+        self.rollout.as_ref().map_or(self.is_down(), is_early)
     }
 
     /// A restart is retried forever. It counts as failed after as many attempts as a deploy has.
     pub fn restart_failure(&self) -> Option<Obstacle> {
         self.rollout
             .as_ref()
-            .filter(|it| it.failures >= ATTEMPTS_MAX)
+            .filter(|it| it.failures >= ATTEMPTS_MAX && it.kind.runs_again())
             .map(|it| self.failed(it))
     }
 
@@ -152,6 +178,20 @@ pub fn obstacle(
     if is_strict && let Some(failure) = first_failure(view, &others, rollout)? {
         return Ok(Some(failure));
     }
+    if is_record(view, app, rollout)? {
+        let is_changing = |it: &Member| it.rollout.as_ref().is_some_and(|it| !it.kind.runs_again());
+        return Ok(others
+            .into_iter()
+            .find(is_changing)
+            .map(|it| Obstacle::Waiting(it.app)));
+    }
+    let earlier = spec.service.iter().map(|it| &it.lifecycle.starts_after);
+    for names in earlier {
+        let is_awaited = |it: &&Member| it.is_named_in(names) && it.is_about_to_start();
+        if let Some(member) = others.iter().find(is_awaited) {
+            return Ok(Some(Obstacle::Waiting(member.app.clone())));
+        }
+    }
     let mut needed = Vec::from_iter(needed);
     let mut seen = BTreeSet::new();
     while let Some(name) = needed.pop() {
@@ -194,6 +234,54 @@ pub fn obstacle(
         }
     }
     Ok(None)
+}
+
+/// Whether a group's rollout only records a change of one of its services, and so needs nothing of the others.
+fn is_record(view: &dyn View, group: &Name, rollout: &Rollout) -> Result<bool, Fault> {
+    Ok(match (&rollout.kind, rollout.release) {
+        (Kind::Deploy { spec: Some(spec), .. }, _) => !spec.lineage.members.is_empty(),
+        // Its release has recorded the services.
+        (Kind::Deploy { .. }, Some(number)) => {
+            releases::get(view, group, number)?.is_some_and(|it| it.spec.is_group())
+                && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL
+        }
+        _ => false,
+    })
+}
+
+/// Whether the replica of a service may have exited only because another service was not ready. Compose projects rely on restarts
+/// for that.
+pub(super) fn may_lack_service(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<bool, Fault> {
+    let service = apps::get(view, app)?.and_then(|row| row.spec.service);
+    let Some(service) = service.filter(|it| it.lifecycle.restart.is_some()) else {
+        return Ok(false);
+    };
+    let instance = super::report::current_instance(view, app, rollout)?;
+    let Some(instance) = instance.filter(|_| rollout.failures + 1 < EARLY_ATTEMPTS_MAX) else {
+        return Ok(false);
+    };
+    for other in Member::all(view, &service.group)?
+        .iter()
+        .filter(|it| it.app != *app)
+    {
+        let Some(last) = query::rollout(view, &other.app, other.serving.last_rollout)? else {
+            continue;
+        };
+        let follows_this =
+            other.row.spec.service.as_ref().is_some_and(|it| {
+                it.lifecycle.starts_after.contains(&service.name) && it.depends_on.is_empty()
+            });
+        let was_unready = match last.step {
+            Step::Done => last.modified > instance.created,
+            Step::Failed | Step::Superseded => false,
+            _ if other.is_named_in(&service.lifecycle.starts_after) => true,
+            _ => last.failures == 0 && (last.instance.is_some() || follows_this),
+        };
+        if was_unready {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 /// The first to fail of the rollouts that began with this one. The others only repeat its reason.
@@ -343,6 +431,28 @@ pub(crate) fn follow_ups(view: &dyn View, command: &AnyCommand) -> Result<Option
     Ok(Some(commands))
 }
 
+/// The release of its group that follows from a command on a service, so that a rollback of the group undoes just that.
+pub(crate) fn record(view: &dyn View, command: &AnyCommand) -> Result<Option<AnyCommand>, Fault> {
+    let AnyCommand::Instances(
+        Command::Deploy { app, .. } | Command::Release { app, .. } | Command::Rollback { app, .. },
+    ) = command
+    else {
+        return Ok(None);
+    };
+    let Some(service) = apps::get(view, app)?.and_then(|row| row.spec.service) else {
+        return Ok(None);
+    };
+    // A rollout in progress records the services when it ends.
+    let serving = query::serving(view, &service.group)?.unwrap_or_default();
+    let is_due = serving.release.is_some()
+        && serving.rollout.is_none()
+        && data::get(view, &service.group)?.is_some()
+        && system::gate(view)?.feature_level >= data::SAFEGUARDS_FEATURE_LEVEL;
+    Ok(is_due.then_some(AnyCommand::Instances(Command::RecordServices {
+        app: service.group,
+    })))
+}
+
 fn deploy(view: &dyn View, member: &Member, is_rebuild: bool) -> Result<Option<Command>, Fault> {
     let (app, spec) = (member.app.clone(), &member.row.spec);
     // Unless its ref is named, code that was rolled back is skipped.
@@ -353,7 +463,7 @@ fn deploy(view: &dyn View, member: &Member, is_rebuild: bool) -> Result<Option<C
             app,
             code: Code::Anew { reference },
         })
-    } else if !(spec.is_one_off() || is_deploying || member.is_outdated(view)?) {
+    } else if !(spec.is_one_off() || member.is_complete || is_deploying || member.is_outdated(view)?) {
         None
     } else if member
         .release(view)?

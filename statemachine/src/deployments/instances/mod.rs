@@ -28,7 +28,7 @@
 //! node counts as gone only when it has ended there for certain.
 //!
 //! Owns the `rollouts`, `instances`, `failures`, `serving`, `private ports`, `post-deploy hooks`,
-//! `delegated builds`, `reservations`, `app scaling` and `pending replicas` tables.
+//! `delegated builds`, `reservations`, `app scaling`, `completed services` and `pending replicas` tables.
 //!
 //! Limits: [`ATTEMPTS_MAX`], [`FAILURES_KEPT_MAX`], [`ROLLOUTS_KEPT_MAX`], [`ENDED_KEPT_MAX`], [`TRAIL_MAX`],
 //! [`REASON_BYTES_MAX`].
@@ -64,7 +64,7 @@ pub use code::{Code, rolled_back};
 pub use command::{Command, Fence, Progress, Refusal, decide};
 pub use condition::{Condition, Trouble, condition, effect_of, needs_deploy, restart_failure, trouble};
 pub use delegation::{Delegation, delegation};
-pub use endings::EndReport;
+pub use endings::{EndReport, is_complete};
 pub use event::Event;
 pub(crate) use evolve::{evolve, evolve_all};
 pub use hooks::{HookRun, last_hook_run};

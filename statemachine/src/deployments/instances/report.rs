@@ -6,7 +6,7 @@ use super::command::{Fence, Progress, Refusal, refuse};
 use super::placement::place;
 use super::types::*;
 use super::wanted::running_as;
-use super::{Event, batch, query, switch};
+use super::{Event, batch, groups, query, switch};
 use crate::core::{Accepted, Context, Decision, Fault, NodeId, Stop, View};
 use crate::deployments::apps::{Detection, Name};
 use crate::deployments::{builds, data, releases};
@@ -195,7 +195,7 @@ pub(super) fn fail(
     let is_worker = current_instance(view, &app, &rollout)?.is_some_and(|row| !row.process_name.is_web());
     let again = match rollout.kind.runs_again() {
         true => !is_worker || failures < ATTEMPTS_MAX,
-        false => !permanent && failures < ATTEMPTS_MAX,
+        false => !permanent && (failures < ATTEMPTS_MAX || groups::may_lack_service(view, &app, &rollout)?),
     };
     let mut events = let_go(view, &app, &rollout)?;
     if !again {

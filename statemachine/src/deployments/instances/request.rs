@@ -35,7 +35,24 @@ pub(super) fn release(
     code: &Code,
 ) -> Decision<Event, Refusal, Reply> {
     let app = running(view, name)?;
-    let chosen = code::choose(view, ctx, name, &app.spec, code)?;
+    let mut chosen = code::choose(view, ctx, name, &app.spec, code)?;
+    // They mark a rollout of `record_services`, which this one may supersede.
+    chosen.lineage.members.clear();
+    queue_deploy(view, name, &app, chosen)
+}
+
+/// The rollout begins with the present releases of the services, which tells it from a deploy of the whole group.
+pub(super) fn record_services(
+    view: &dyn View,
+    ctx: &Context,
+    name: &Name,
+) -> Decision<Event, Refusal, Reply> {
+    let app = running(view, name)?;
+    let mut chosen = code::choose(view, ctx, name, &app.spec, &Code::Present)?;
+    chosen.lineage.members = super::groups::member_releases(view, name, &app.spec)?;
+    if chosen.lineage.members.is_empty() {
+        return refuse(Refusal::NoRelease { app: name.clone() });
+    }
     queue_deploy(view, name, &app, chosen)
 }
 

@@ -300,6 +300,8 @@ pub enum Ending {
     Exited,
     /// Its node is out of contact.
     Lost,
+    /// It exited with status 0, and its service is not restarted. From feature level 13 on.
+    Completed,
 }
 
 /// A step that failed, or an instance that crashed.
@@ -406,6 +408,7 @@ pub(crate) const TABLES: Tables = &[
     &super::scaling::SCALING,
     &super::scaling::PENDING,
     &super::wanted::PREFERRED,
+    &super::endings::COMPLETED,
 ];
 
 #[cfg(test)]

@@ -153,6 +153,7 @@ impl ConvertFrom<instances::Event> for RolloutEvent {
                     instances::Ending::Stopped => "stopped",
                     instances::Ending::Exited => "exited",
                     instances::Ending::Lost => "lost",
+                    instances::Ending::Completed => "completed",
                 }
                 .to_owned(),
                 reason: reword_reason(&reason),

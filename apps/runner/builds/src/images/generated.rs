@@ -1,7 +1,7 @@
 //! Generates the Dockerfiles of apps that have none.
 
 use super::Dockerfile;
-use onward_statemachine::deployments::apps::Env;
+use onward_statemachine::deployments::apps::{Env, EnvValue};
 use onward_statemachine::deployments::builds::{Install, Plan};
 use serde_json::json;
 
@@ -26,11 +26,15 @@ impl Writer {
 
     fn declare(&mut self, env: &Env) {
         for (name, value) in env {
-            if value.secret().is_some() {
+            let EnvValue::Plain(text) = value else {
                 self.mounts += &format!("--mount=type=secret,id={name},mode=0444 ");
                 self.exports += &format!("export {name}=\"$(cat /run/secrets/{name})\"\n");
-            } else {
-                self.line(&format!("ARG {name}"));
+                continue;
+            };
+            self.line(&format!("ARG {name}"));
+            // Without BuildKit, an `ENV` of the image takes precedence over an argument.
+            if name != "PATH" && name.bytes().all(|it| it.is_ascii_alphanumeric() || it == b'_') {
+                self.exports += &format!("export {name}='{}'\n", text.replace('\'', r"'\''"));
             }
         }
     }

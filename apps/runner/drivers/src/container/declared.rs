@@ -19,7 +19,7 @@ const INITS: [&str; 7] = [
     "my_init",
 ];
 pub const SHELL: [&str; 2] = ["/bin/sh", "-c"];
-/// How long a health check may take that does not say.
+/// The default timeout and interval of a health check.
 const CHECK_TIME: Duration = Duration::from_secs(30);
 
 pub(crate) fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
@@ -38,6 +38,7 @@ pub(crate) fn health_check(config: &ImageConfig) -> Option<HealthCheck> {
         words,
         timeout: time(check.timeout).unwrap_or(CHECK_TIME),
         start: time(check.start_period).unwrap_or_default(),
+        interval: time(check.interval).unwrap_or(CHECK_TIME),
     })
 }
 

@@ -14,9 +14,11 @@ use futures::{Stream, StreamExt};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use onward_node::{CommandEvent, Input, RunningCommand, Terminal};
+use onward_runner_host::data::UnsavedFiles;
 use onward_runner_host::pipe::{Ends, pipe};
 use onward_runner_host::processes;
 use std::collections::{BTreeSet, HashMap};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -38,8 +40,8 @@ static OWN: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
 enum Runs {
     /// An exec in the container of an instance. Its processes have the mark in their environment.
     Beside { id: String, mark: String },
-    /// A container, by its name.
-    Alone(String),
+    /// A container, with the directory in which to keep the files that it creates.
+    Alone(String, Option<PathBuf>),
 }
 
 type Output = Pin<Box<dyn Stream<Item = Result<LogOutput, bollard::errors::Error>> + Send>>;
@@ -84,7 +86,7 @@ impl ContainerDriver {
                     remove(&self.shared.engine, &name).await;
                 }
                 let (output, input) = begun?;
-                (Runs::Alone(name), output, input)
+                (Runs::Alone(name, exec.unsaved_files), output, input)
             }
             ExecTarget::Alone { program, .. } => return Err(DriverError::Unsupported(program.kind())),
         };
@@ -264,7 +266,7 @@ impl Runs {
                 let size = ResizeExecOptionsBuilder::default().h(rows).w(columns).build();
                 docker.resize_exec(id, size).await
             }
-            Runs::Alone(name) => {
+            Runs::Alone(name, _) => {
                 let size = ResizeContainerTTYOptionsBuilder::default()
                     .h(rows)
                     .w(columns)
@@ -281,7 +283,7 @@ impl Runs {
     async fn pid(&self, engine: &Engine) -> Option<u32> {
         let pid = match self {
             Runs::Beside { id, .. } => exec_pid(engine, id).await,
-            Runs::Alone(name) => engine.container(name).await.ok()??.state?.pid,
+            Runs::Alone(name, _) => engine.container(name).await.ok()??.state?.pid,
         };
         pid?.try_into().ok()
     }
@@ -298,7 +300,7 @@ impl Runs {
                     .ok()?;
                 (found.running, found.exit_code)
             }
-            Runs::Alone(name) => {
+            Runs::Alone(name, _) => {
                 let state = engine.container(name).await.ok()??.state.unwrap_or_default();
                 (state.running, state.exit_code)
             }
@@ -322,11 +324,14 @@ impl Runs {
                     let _ = tokio::task::spawn_blocking(move || end_marked(&mark)).await;
                 }
                 // It ends with its container.
-                Runs::Alone(_) => break,
+                Runs::Alone(..) => break,
             }
             tokio::time::sleep(POLL).await;
         }
-        if let Runs::Alone(name) = &self {
+        if let Runs::Alone(name, unsaved_files) = &self {
+            if let Some(files) = unsaved_files.clone().map(UnsavedFiles::of_command) {
+                Box::pin(super::created_files::keep(engine, name, files, &[])).await;
+            }
             remove(engine, name).await;
         }
         status

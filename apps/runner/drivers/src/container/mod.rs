@@ -7,6 +7,7 @@
 //! The state of containers is polled from the engine and cached: an engine that is silent for a while ends nothing. The
 //! folder of an instance has its output, and a record, so that the same holds when the node starts.
 
+mod created_files;
 pub mod declared;
 mod driver;
 mod engine;
@@ -14,6 +15,7 @@ mod exec;
 mod networks;
 mod options;
 mod output;
+pub(crate) mod shell;
 mod start;
 mod unsaved_files;
 mod volumes;
@@ -29,7 +31,7 @@ use bollard::models::ContainerState;
 use bollard::query_parameters::{RemoveContainerOptionsBuilder, StopContainerOptionsBuilder};
 use ipnet::Ipv4Net;
 use onward_node::Live;
-use onward_runner_host::data::Store;
+use onward_runner_host::data::{Store, UnsavedFiles};
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::logs::with_output;
@@ -39,6 +41,7 @@ use onward_statemachine::deployments::instances::Process;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -79,6 +82,8 @@ struct Shared {
     joining: Mutex<BTreeMap<Name, Arc<tokio::sync::RwLock<()>>>>,
     /// Held while a volume is created, which several containers may need.
     filling: tokio::sync::Mutex<()>,
+    /// Whether the last poll of the engine has failed.
+    was_silent: AtomicBool,
 }
 
 /// The last observed state of a container.
@@ -109,6 +114,9 @@ struct Record {
     check: Option<HealthCheck>,
     #[serde(default)]
     group: Option<Name>,
+    /// The boot of the host in which it started.
+    #[serde(default)]
+    boot: Option<String>,
 }
 
 impl Record {
@@ -177,6 +185,7 @@ impl ContainerDriver {
                 making: tokio::sync::Mutex::default(),
                 joining: Mutex::default(),
                 filling: tokio::sync::Mutex::default(),
+                was_silent: AtomicBool::new(false),
                 engine,
                 folder,
                 data,
@@ -272,6 +281,9 @@ impl ContainerDriver {
                     format!("onward: warning: cannot check the container for databases to keep: {error}\n");
                 crate::local::append_log(&self.shared.folder, id, &warning).await;
             }
+            if let Some(files) = UnsavedFiles::requested(&self.home(id)) {
+                Box::pin(created_files::keep(engine, &name, files, &kept)).await;
+            }
         }
         let options = RemoveContainerOptionsBuilder::default()
             .v(true)
@@ -310,6 +322,13 @@ impl ContainerDriver {
             (Some(true), _) => {
                 "it was ended by the OOM killer because it exceeded its memory limit".to_owned()
             }
+            // Programs exit with 0 when a shutdown stops them, although their work is not complete.
+            (_, Some(0)) if record.boot.as_ref().is_some_and(|it| *it != processes::boot_id()) => {
+                "the host was rebooted".to_owned()
+            }
+            (_, Some(0)) if self.shared.was_silent.load(Ordering::Relaxed) => {
+                "it ended while the container runtime was unavailable".to_owned()
+            }
             (_, Some(code)) => crate::exit(i32::try_from(code).unwrap_or(-1)),
             (_, None) => "the container was removed outside of Onward".to_owned(),
         };
@@ -332,7 +351,9 @@ impl ContainerDriver {
                 if !swept {
                     swept = self.end_unwatched().await.is_ok() && self.look_at_networks().await.is_ok();
                 }
-                if let Err(error) = self.look().await {
+                let looked = self.look().await;
+                self.shared.was_silent.store(looked.is_err(), Ordering::Relaxed);
+                if let Err(error) = looked {
                     tracing::debug!(%error, "cannot get the status of containers from the container runtime");
                 }
             }
@@ -430,6 +451,7 @@ mod tests {
                 ended: None,
                 check: None,
                 group: None,
+                boot: None,
             };
             record.write(&home).unwrap();
             let stopped = stop_kept(directory.path(), vec![id.clone()], Duration::ZERO).await;

@@ -21,6 +21,8 @@ pub struct Setup {
     pub files: BTreeMap<String, PathBuf>,
     /// Set for the replica that gets the UDP ports.
     pub udp_address: Option<IpAddr>,
+    /// Whether the app's `volumes` follow its image. Set for the replicas of an app that is built from its source.
+    pub updates_volumes: bool,
 }
 
 impl Contained {

@@ -8,6 +8,7 @@ use crate::InstanceId;
 use bollard::container::LogOutput;
 use bollard::query_parameters::LogsOptionsBuilder;
 use futures::StreamExt;
+use onward_runner_host::logs::between_rotations;
 use std::fs::File;
 use std::io::Write;
 use std::os::unix::fs::FileExt;
@@ -99,7 +100,7 @@ impl ContainerDriver {
             let line = &mut begun[stream];
             line.extend(&piece[space + 1..]);
             if line.ends_with(b"\n") || line.len() > LINE_BYTES_MAX {
-                log.write_all(&std::mem::take(line))?;
+                between_rotations(|| log.write_all(&std::mem::take(line)))?;
                 last[stream] = time.into_owned();
                 place.write_all_at(
                     format!("{:TIME_BYTES$}{:TIME_BYTES$}", last[0], last[1]).as_bytes(),

@@ -2,7 +2,7 @@
 
 use super::volumes::Bind;
 use super::{ContainerDriver, INSTANCE, Record, SCOPE};
-use super::{declared, options};
+use super::{declared, options, shell};
 use crate::{DriverError, InstanceId, Status};
 use bollard::models::{
     ContainerCreateBody, ContainerInspectResponse, HostConfig, HostConfigLogConfig, ImageConfig, Mount,
@@ -142,6 +142,7 @@ impl ContainerDriver {
             pid: 0,
             start_ticks: 0,
             ended: None,
+            boot: Some(processes::boot_id()),
             group: order.setup.service.as_ref().map(|service| service.group.clone()),
             check: declared::health_check(&config).filter(|_| order.heeds(Instruction::Healthcheck)),
         };
@@ -299,7 +300,7 @@ impl ContainerDriver {
             env: Some(env),
             // An entrypoint that is given also takes the place of the image's command.
             entrypoint: (!order.run.is_empty())
-                .then(|| order.command(config, declared::by_shell(&order.run))),
+                .then(|| order.command(config, shell::until_stopped(&order.run))),
             host_config: Some(HostConfig {
                 mounts: Some(mounts.into_iter().map(mount).collect()),
                 binds: Some(
@@ -315,7 +316,7 @@ impl ContainerDriver {
                         })
                         .collect(),
                 ),
-                init: (order.heeds_image && !declared::has_init(config)).then_some(true),
+                init: (order.heeds(Instruction::Init) && !declared::has_init(config)).then_some(true),
                 network_mode: Some(network),
                 extra_hosts: Some(hosts),
                 // A container that ended is replaced, not restarted.
@@ -363,6 +364,11 @@ impl ContainerDriver {
             ..ContainerCreateBody::default()
         };
         options::apply(&mut body, &order.container.options, config);
+        // Apache's images declare this signal, which other programs ignore. Apache itself also stops on SIGTERM.
+        let runs_apache = order.pod.is_web && order.run.contains("apache2");
+        if config.stop_signal.as_deref() == Some("SIGWINCH") && !order.run.is_empty() && !runs_apache {
+            body.stop_signal.get_or_insert_with(|| "SIGTERM".to_owned());
+        }
         Ok(body)
     }
 

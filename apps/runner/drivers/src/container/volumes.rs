@@ -10,6 +10,7 @@ use bollard::query_parameters::{
     CreateContainerOptions, DownloadFromContainerOptionsBuilder, RemoveContainerOptionsBuilder,
 };
 use futures::StreamExt;
+use onward_runner_host::data::Seed;
 use onward_runner_host::environment;
 use onward_runner_host::files::remove_tree;
 use onward_runner_host::user::User;
@@ -17,7 +18,7 @@ use onward_statemachine::deployments::apps::Name;
 use std::collections::{BTreeMap, HashMap};
 use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use tokio::io::AsyncWriteExt;
 use tokio::sync::oneshot;
@@ -133,8 +134,11 @@ impl ContainerDriver {
             });
         }
         if fs::read_dir(&folder).map_err(looking())?.next().is_none() {
-            self.fill(&order.image, DATA_DIR, &data.scratch(app, "data.all"), &folder)
-                .await?;
+            let (scratch, folder) = (data.scratch(app, "data.all"), folder.clone());
+            self.with_content(&order.image, DATA_DIR, &scratch, move |content| {
+                fs::rename(content, folder)
+            })
+            .await?;
         }
         Ok(DATA_DIR)
     }
@@ -157,22 +161,7 @@ impl ContainerDriver {
                 adopt(&implicit, &volume)
                     .map_err(DriverError::io(format!("cannot rename {}", implicit.display())))?;
             }
-            if fs::symlink_metadata(&volume).is_err() {
-                let _alone = self.shared.filling.lock().await;
-                if !volume.exists() {
-                    self.fill(
-                        &order.image,
-                        &path,
-                        &self.shared.data.scratch(owner, &name),
-                        &volume,
-                    )
-                    .await?;
-                    let (store, owner) = (self.shared.data.clone(), owner.clone());
-                    // Without the record, a conflicting file is set aside instead of merged.
-                    let _ =
-                        tokio::task::spawn_blocking(move || store.note_initial_files(&owner, &name)).await;
-                }
-            }
+            self.provide(owner, order, (&name, &path)).await?;
             // The app may write here, and the engine would follow its links to any folder of the machine.
             if !fs::symlink_metadata(&volume).is_ok_and(|found| found.is_dir() || found.is_file()) {
                 let why = io::Error::from(io::ErrorKind::NotADirectory);
@@ -183,7 +172,47 @@ impl ContainerDriver {
         Ok(binds)
     }
 
-    /// Lets a container's user write to its data. The services of a group have different users, so each gets only what root owns.
+    /// Fills a volume from the image, or lets it follow the app's own build.
+    async fn provide(
+        &self,
+        owner: &Name,
+        order: &Contained,
+        (name, path): (&str, &str),
+    ) -> Result<(), DriverError> {
+        let data = &self.shared.data;
+        let volume = data.of(owner).join(name);
+        let has_content = order
+            .container
+            .options
+            .mounts
+            .get(path)
+            .is_some_and(|it| it.content.is_some());
+        // Docker fills any empty volume, whichever service mounts it.
+        let is_new = || {
+            let is_empty = fs::read_dir(&volume).is_ok_and(|mut entries| entries.next().is_none());
+            fs::symlink_metadata(&volume).is_err()
+                || (is_empty && order.setup.service.is_some() && !has_content)
+        };
+        let follows = order.setup.updates_volumes && order.container.volumes.contains_key(name);
+        let seed = || data.seed_of_build(owner, name, &order.image);
+        if !is_new() && (!follows || seed().is_current()) {
+            return Ok(());
+        }
+        let _alone = self.shared.filling.lock().await;
+        let act = match (is_new(), follows) {
+            (true, _) => Seed::fill,
+            (false, true) => Seed::apply_build,
+            (false, false) => return Ok(()),
+        };
+        let seed = seed();
+        self.with_content(&order.image, path, &data.scratch(owner, name), move |content| {
+            act(&seed, content)
+        })
+        .await
+    }
+
+    /// Lets a container's user write to its data. The services of a group have different users, so one gets only what root owns in a
+    /// volume to which no service has written.
     pub(super) fn give_volumes(
         &self,
         app: &Name,
@@ -191,48 +220,51 @@ impl ContainerDriver {
         config: &ImageConfig,
         user: &User,
     ) -> io::Result<()> {
+        let (data, owner) = (&self.shared.data, order.owner(app));
         if order.setup.service.is_none() {
-            self.shared.data.make(app, user)?;
+            data.make(app, user)?;
         }
-        let data = self.shared.data.of(order.owner(app));
         for (name, _) in by_path(order, config)
             .into_values()
             .filter(|(_, is_read_only)| !is_read_only)
         {
-            let volume = data.join(name);
+            let volume = data.of(owner).join(&name);
             match fs::symlink_metadata(&volume)? {
                 found if found.uid() != 0 => {}
-                found if found.is_dir() => user.give(&volume)?,
+                _ if order.setup.service.is_some()
+                    && data.seed(owner, &name, String::new())?.is_written()? => {}
+                found if found.is_dir() => user.give_from_root(&volume)?,
                 _ => lchown(&volume, Some(user.uid()), None)?,
             }
         }
         Ok(())
     }
 
-    /// Creates a folder with the image's content at `path`, atomically, by way of `scratch`.
-    async fn fill(&self, image: &str, path: &str, scratch: &Path, folder: &Path) -> Result<(), DriverError> {
-        let filling = |error| {
-            DriverError::io(format!(
-                "cannot initialize volume {} from the image",
-                folder.display()
-            ))(error)
-        };
+    /// Unpacks the image's directory at `path` below `scratch`, for `act`.
+    async fn with_content(
+        &self,
+        image: &str,
+        path: &str,
+        scratch: &Path,
+        act: impl FnOnce(&Path) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), DriverError> {
+        let filling =
+            |error| DriverError::io(format!("cannot fill the volume at {path} from the image"))(error);
         remove_tree(scratch)
-            .and_then(|()| fs::create_dir(scratch))
+            .and_then(|()| fs::DirBuilder::new().mode(0o700).create(scratch))
             .map_err(filling)?;
-        let (new, archive) = (scratch.join("new"), scratch.join("tar"));
+        let [new, archive, content] = ["new", "tar", "content"].map(|name| scratch.join(name));
         let written = export(&self.shared.engine, image, Path::new(path), (&archive, u64::MAX)).await;
         let is_there = match written {
             Ok(()) => true,
             Err(error) if error.is_missing() => false,
             Err(error) => return Err(error.into()),
         };
-        let (name, to) = (
-            path.rsplit('/').next().unwrap_or_default().to_owned(),
-            folder.to_owned(),
-        );
-        let filled =
-            tokio::task::spawn_blocking(move || unpack(is_there.then_some(&archive), &name, &new, &to));
+        let name = path.rsplit('/').next().unwrap_or_default().to_owned();
+        let filled = tokio::task::spawn_blocking(move || {
+            unpack(is_there.then_some(&archive), &name, &new, &content)?;
+            act(&content)
+        });
         let filled = filled.await.unwrap_or_else(|error| Err(io::Error::other(error)));
         let _ = remove_tree(scratch);
         filled.map_err(filling)

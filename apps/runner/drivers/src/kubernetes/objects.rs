@@ -168,7 +168,7 @@ impl Template<'_> {
         } else if order.run.is_empty() {
             Vec::new()
         } else {
-            order.command(self.config, declared::by_shell(&order.run))
+            order.command(self.config, crate::container::shell::until_stopped(&order.run))
         };
         // Kubernetes would expand `$(NAME)` and `$$`.
         let command = Vec::from_iter(command.iter().map(|word| word.replace('$', "$$")));

@@ -7,6 +7,7 @@ use super::{ProcessDriver, signal};
 use crate::{DriverError, Exec, ExecTarget, InstanceId, Program, Status};
 use nix::sys::signal::Signal;
 use onward_node::{CommandEvent, Input, RunningCommand, Terminal};
+use onward_runner_host::data::{AddedVolumes, UnsavedFiles};
 use onward_runner_host::environment;
 use onward_runner_host::files::{copy_tree, remove_tree};
 use onward_runner_host::launch::{self, Launch};
@@ -48,6 +49,8 @@ struct Surroundings {
     env: BTreeMap<OsString, OsString>,
     /// Removed after the command.
     scratch: Option<PathBuf>,
+    /// Where the files that the command has created in `scratch` are kept.
+    unsaved_files: Option<PathBuf>,
     /// The command ends with this process.
     beside: Option<processes::Pid>,
 }
@@ -91,7 +94,7 @@ impl ProcessDriver {
     pub(super) async fn attach(&self, exec: Exec) -> Result<RunningCommand, DriverError> {
         let app = exec.target.app().clone();
         let mark = format!("{}{}", self.scope, Uuid::new_v4());
-        let found = match exec.target {
+        let mut found = match exec.target {
             ExecTarget::Beside(id) => self.beside(&id)?,
             ExecTarget::Alone {
                 app,
@@ -115,6 +118,7 @@ impl ProcessDriver {
             }
             ExecTarget::Alone { program, .. } => return Err(DriverError::Unsupported(program.kind())),
         };
+        found.unsaved_files = exec.unsaved_files;
         let program = exec.words.first().map_or("", String::as_str);
         let path = found.env.get(OsStr::new("PATH")).cloned();
         let path = path.unwrap_or_else(environment::path);
@@ -165,6 +169,7 @@ impl ProcessDriver {
             folder: self.work_folder(id),
             env,
             scratch: None,
+            unsaved_files: None,
             beside: Some(handle.pid()),
         })
     }
@@ -203,6 +208,7 @@ impl ProcessDriver {
             folder: folder.clone(),
             env: all,
             scratch: Some(scratch.clone()),
+            unsaved_files: None,
             beside: None,
         };
         let (store, app) = (self.data.clone(), app.clone());
@@ -211,13 +217,15 @@ impl ProcessDriver {
             user.make_way(&instances, &scratch)?;
             copy_tree(&source, &folder)?;
             for (name, path) in &volumes {
-                store.link_volume(&app, &user, name, (&folder, path))?;
+                store.link_volume(&app, &user, name, (&folder, path), None)?;
             }
             fs::create_dir(&home)?;
             fs::create_dir(&tmp)?;
             [folder, home, tmp]
                 .iter()
-                .try_for_each(|folder| user.give(folder))
+                .try_for_each(|folder| user.give(folder))?;
+            AddedVolumes::note_start(&scratch);
+            Ok(())
         });
         let made = made
             .await
@@ -255,7 +263,12 @@ impl Surroundings {
         let Some(scratch) = self.scratch.clone() else {
             return;
         };
+        let unsaved = self.unsaved_files.clone().map(UnsavedFiles::of_command);
         let removed = tokio::task::spawn_blocking(move || {
+            if let Some(mut files) = unsaved {
+                files.add_of_processes(&scratch);
+                files.finish();
+            }
             remove_tree(&scratch)?;
             // The app's folder is removed with its last entry.
             let _ = scratch.parent().map(fs::remove_dir);

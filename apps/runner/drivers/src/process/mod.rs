@@ -25,7 +25,7 @@ use crate::tracker::Tracker;
 use crate::{DriverError, Handle, InstanceId, Order, Status, local};
 use nix::sys::signal::{Signal, killpg};
 use onward_ports::Reservation;
-use onward_runner_host::data::Store;
+use onward_runner_host::data::{Store, UnsavedFiles};
 use onward_runner_host::environment::prepend_path;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
@@ -350,8 +350,16 @@ impl ProcessDriver {
         self.end(id, grace).await?;
         if self.data.exists() {
             let (store, home, id) = (self.data.clone(), self.home(id), id.clone());
-            let kept = tokio::task::spawn_blocking(move || store.keep_added_of_process(&id, &home)).await;
-            kept.unwrap_or_else(|error| Err(error.into()))
+            let kept = tokio::task::spawn_blocking(move || {
+                store.keep_added_of_process(&id, &home)?;
+                if let Some(mut files) = UnsavedFiles::requested(&home) {
+                    files.add_of_processes(&home);
+                    files.finish();
+                }
+                Ok(())
+            });
+            kept.await
+                .unwrap_or_else(|error| Err(error.into()))
                 .map_err(DriverError::io(
                     "cannot move the replica's files to its new volume".to_owned(),
                 ))?;

@@ -47,8 +47,9 @@ impl ProcessDriver {
             }
             user.make_way(&instances, &home)?;
             copy_tree(&source, &folder)?;
+            let build = source.file_name().unwrap_or_default().to_string_lossy();
             for (name, path) in &volumes {
-                store.link_volume(&app, &user, name, (&folder, path))?;
+                store.link_volume(&app, &user, name, (&folder, path), Some(&build))?;
             }
             user.give(&folder)
         });

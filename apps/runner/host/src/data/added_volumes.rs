@@ -16,7 +16,7 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 const RECORD: &str = "added-volumes.json";
-const STARTED: &str = "started";
+pub(super) const STARTED: &str = "started";
 
 /// The runner writes this to the directory of a replica before its driver stops it.
 #[derive(Debug, Clone, Serialize, Deserialize)]

@@ -7,6 +7,7 @@ mod directories;
 mod marker;
 mod seed;
 mod temporary;
+mod unsaved;
 mod volumes;
 
 pub use added_volumes::AddedVolumes;
@@ -14,6 +15,7 @@ pub use directories::{LocalDirectory, measure};
 pub use marker::{Content, Marker};
 pub use seed::{Seed, sync_tree};
 pub use temporary::{database_in_tmp, is_named_like_a_database};
+pub use unsaved::{UnsavedFiles, UnsavedSummary};
 
 use crate::files::{remove_tree, write_durably};
 use crate::permissions::close_to_others;

@@ -1,9 +1,10 @@
-//! Volumes that start with files from a source, and follow that source for as long as the app has left those files alone.
+//! Volumes that start with files from a source, a build or an image, and follow them until the app writes to the volume.
 //!
-//! An update is complete or does not happen, because a mix of two databases' files is worse than either. It never deletes a file.
+//! An update is complete or does not happen, because a mix of two databases' files is worse than either. It never deletes a file, and
+//! replaces none once the app has written anything: a database's journal belongs to the file that it was written for.
 
 use super::Store;
-use crate::files::{open, pinned, write_durably};
+use crate::files::{open, pinned};
 use crate::limits::check_depth;
 use crate::user::User;
 use nix::fcntl::OFlag;
@@ -14,11 +15,12 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, Read};
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::fs::{MetadataExt, lchown};
+use std::os::unix::fs::{MetadataExt, fchown, lchown};
 use std::path::{Path, PathBuf};
 
 const RECORD_BYTES_MAX: u64 = 256 << 20;
-const INITIAL: &str = "initial";
+const OF_SOURCE: &str = "seed";
+const OF_BUILD: &str = "initial";
 const DIRECTORY: &str = "directory";
 
 /// What was last copied from the source. It is stored beside the volume, so backups include it.
@@ -27,6 +29,9 @@ struct Record {
     version: String,
     /// The fingerprint of each path.
     files: BTreeMap<String, String>,
+    /// How the volume differs from the last build.
+    #[serde(default)]
+    difference: Option<String>,
 }
 
 #[derive(Default)]
@@ -38,13 +43,18 @@ pub struct Seed {
 }
 
 impl Store {
+    /// For a volume that a mount fills. It may have been filled from the image before.
     pub fn seed(&self, app: &Name, volume: &str, version: String) -> io::Result<Seed> {
-        Ok(Seed::open(
-            &self.make(app, &User::own())?,
-            "seed",
-            volume,
-            version,
-        ))
+        let mut seed = Seed::open(&self.make(app, &User::own())?, OF_SOURCE, volume, version);
+        if seed.record.files.is_empty() {
+            seed.record.files = self.seed_of_build(app, volume, "").record.files;
+        }
+        Ok(seed)
+    }
+
+    /// For a volume that covers a directory of a build or an image.
+    pub fn seed_of_build(&self, app: &Name, volume: &str, version: &str) -> Seed {
+        Seed::open(&self.of(app), OF_BUILD, volume, version.to_owned())
     }
 }
 
@@ -68,59 +78,180 @@ impl Seed {
 #[derive(Default)]
 struct Comparison {
     files: BTreeMap<String, String>,
-    /// A path that the app has changed.
+    /// A path of the source that the app has changed.
     conflict: Option<String>,
+    /// A file that the update would replace.
+    replaced: Option<String>,
+    /// A path that the update would create.
+    added: Option<String>,
 }
 
 impl Seed {
     pub fn is_current(&self) -> bool {
-        self.record.version == self.version && self.volume.exists()
+        self.record.version == self.version && self.record.difference.is_none() && self.volume.exists()
+    }
+
+    /// How the volume differs from the last build, as the end of a sentence.
+    pub fn difference(self) -> Option<String> {
+        self.record.difference
+    }
+
+    /// Whether the volume has anything that did not come from its source.
+    pub fn is_written(&self) -> io::Result<bool> {
+        Ok(self
+            .first_written(&self.volume, "", &BTreeMap::new(), 0)?
+            .is_some())
     }
 
     /// How the volume will differ from `content`, as the end of a sentence.
     pub fn review(&self, content: &Path) -> io::Result<Option<String>> {
-        let Comparison { files, conflict } = self.compare(content)?;
-        let removed = self.record.files.keys().find(|path| !files.contains_key(*path));
-        Ok(match (conflict.as_deref(), removed) {
-            (Some(""), _) => {
-                Some("is not updated from the source, because the app has changed it".to_owned())
-            }
-            (Some(path), _) => Some(format!(
-                "is not updated from the source, because the app has changed .{path}"
-            )),
-            (None, Some(path)) => Some(format!(
-                "keeps the files that the source no longer has, such as .{path}"
-            )),
-            (None, None) => None,
-        })
+        let found = self.compare(content)?;
+        Ok(self.obstacle(&found)?.or_else(|| self.leftover(&found)))
     }
 
     /// Moves `content` into the volume, unless they conflict. Both are on one file system.
     pub fn apply(&self, content: &Path) -> io::Result<()> {
-        let Comparison {
-            files,
-            conflict: None,
-        } = self.compare(content)?
-        else {
+        let found = self.compare(content)?;
+        if self.obstacle(&found)?.is_some() {
             return Ok(());
-        };
-        let mut record = tempfile::NamedTempFile::new_in(content.parent().unwrap_or(content))?;
-        io::Write::write_all(
-            &mut record,
-            &serde_json::to_vec(&Record {
-                version: self.version.clone(),
-                files,
-            })?,
-        )?;
-        record.as_file().sync_all()?;
+        }
+        self.update(content, found.files, None)
+    }
+
+    /// As [`Seed::apply`], and records any [`Seed::difference`]. Most builds change nothing in the directory, which is then not
+    /// compared with the volume.
+    pub fn apply_build(&self, content: &Path) -> io::Result<()> {
+        let files = Seed::default().compare(content)?.files;
+        if files == self.record.files {
+            return self.record(content, files, None);
+        }
+        let found = self.compare(content)?;
+        let mut obstacle = self.obstacle(&found)?;
+        // Without a record, a file that the volume lacks may be one that the app has deleted.
+        if self.record.files.is_empty() {
+            obstacle = obstacle.or(found
+                .added
+                .map(|path| format!("lacks .{path}, which the source has")));
+            return self.record(content, files, obstacle);
+        }
+        match obstacle {
+            Some(obstacle) => self.record(content, self.record.files.clone(), Some(obstacle)),
+            None => self.update(content, files, self.leftover(&found)),
+        }
+    }
+
+    /// Moves `content` with its owners into a volume that is missing or empty.
+    pub fn fill(&self, content: &Path) -> io::Result<()> {
+        let files = Seed::default().compare(content)?.files;
+        // Another service may have the directory mounted, so it cannot be replaced.
+        if let Ok(directory) = open(&self.volume, OFlag::O_DIRECTORY)
+            && directory.metadata()?.uid() == 0
+            && files.len() > 1
+        {
+            let about = fs::symlink_metadata(content)?;
+            fchown(&directory, Some(about.uid()), Some(about.gid()))?;
+            directory.set_permissions(about.permissions())?;
+        }
+        merge(content, &self.volume)?;
+        self.record(content, files, None)
+    }
+
+    fn update(
+        &self,
+        content: &Path,
+        mut files: BTreeMap<String, String>,
+        difference: Option<String>,
+    ) -> io::Result<()> {
         if let Ok(owner) = fs::symlink_metadata(&self.volume) {
             walk(content, 0, &mut |path| {
                 lchown(path, Some(owner.uid()), Some(owner.gid()))
             })?;
+            // The files that stay behind must not count as the app's later.
+            for (path, fingerprint) in &self.record.files {
+                if !files.contains_key(path) && self.has(path) {
+                    files.insert(path.clone(), fingerprint.clone());
+                }
+            }
         }
         merge(content, &self.volume)?;
+        self.record(content, files, difference)
+    }
+
+    /// The directory that has or had `content` is only the node's.
+    fn record(
+        &self,
+        content: &Path,
+        files: BTreeMap<String, String>,
+        difference: Option<String>,
+    ) -> io::Result<()> {
+        let version = self.version.clone();
+        let mut record = tempfile::NamedTempFile::new_in(content.parent().unwrap_or(content))?;
+        io::Write::write_all(
+            &mut record,
+            &serde_json::to_vec(&Record {
+                version,
+                files,
+                difference,
+            })?,
+        )?;
+        record.as_file().sync_all()?;
         record.persist(&self.record_path)?;
         Ok(())
+    }
+
+    fn has(&self, path: &str) -> bool {
+        fs::symlink_metadata(self.volume.join(path.trim_start_matches('/'))).is_ok()
+    }
+
+    fn leftover(&self, found: &Comparison) -> Option<String> {
+        let mut recorded = self.record.files.keys();
+        let path = recorded.find(|path| !found.files.contains_key(*path) && self.has(path))?;
+        Some(format!(
+            "keeps the files that the source no longer has, such as .{path}"
+        ))
+    }
+
+    /// Why the volume is not updated, as the end of a sentence.
+    fn obstacle(&self, found: &Comparison) -> io::Result<Option<String>> {
+        let cause = match (found.conflict.as_deref(), &found.replaced) {
+            (Some(""), _) => "the app has changed it".to_owned(),
+            (Some(path), _) => format!("the app has changed .{path}"),
+            (None, Some(replaced)) => match self.first_written(&self.volume, "", &found.files, 0)? {
+                Some(path) => {
+                    format!("the app has written .{path} there, so .{replaced} keeps its former content")
+                }
+                None => return Ok(None),
+            },
+            (None, None) => return Ok(None),
+        };
+        Ok(Some(format!("is not updated from the source, because {cause}")))
+    }
+
+    /// A path at or below `present` that is neither as recorded nor as in `wanted`.
+    fn first_written(
+        &self,
+        present: &Path,
+        path: &str,
+        wanted: &BTreeMap<String, String>,
+        depth: usize,
+    ) -> io::Result<Option<String>> {
+        check_depth(depth)?;
+        let known = [self.record.files.get(path), wanted.get(path)];
+        let Ok(directory) = open(present, OFlag::O_DIRECTORY) else {
+            let is_known = known != [None, None] && known.contains(&fingerprint(present)?.as_ref());
+            return Ok((!is_known).then(|| path.to_owned()));
+        };
+        if known == [None, None] && depth > 0 {
+            return Ok(Some(path.to_owned()));
+        }
+        for entry in fs::read_dir(pinned(&directory))? {
+            let entry = entry?;
+            let inner = format!("{path}/{}", entry.file_name().display());
+            if let Some(found) = self.first_written(&entry.path(), &inner, wanted, depth + 1)? {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 
     fn compare(&self, content: &Path) -> io::Result<Comparison> {
@@ -149,6 +280,11 @@ impl Seed {
         {
             found.conflict.get_or_insert_with(|| path.clone());
         }
+        match &actual {
+            None => found.added = found.added.take().or_else(|| Some(path.clone())),
+            Some(actual) if *actual != wanted => found.replaced = Some(path.clone()),
+            Some(_) => {}
+        }
         if wanted == DIRECTORY {
             let directory = present.and_then(|it| open(it, OFlag::O_DIRECTORY).ok());
             for entry in fs::read_dir(new)? {
@@ -167,29 +303,9 @@ impl Seed {
     }
 }
 
-impl Store {
-    /// Records the files that a new volume got from a build, so that a replica's own versions may replace them.
-    pub fn note_initial_files(&self, app: &Name, volume: &str) -> io::Result<()> {
-        let seed = Seed::open(&self.of(app), INITIAL, volume, String::new());
-        let files = Seed::default().compare(&seed.volume)?.files;
-        if files.len() < 2 {
-            return Ok(());
-        }
-        let new = self.scratch(app, &format!("{volume}.initial"));
-        write_durably(
-            &new,
-            &serde_json::to_vec(&Record {
-                version: String::new(),
-                files,
-            })?,
-        )?;
-        fs::rename(new, seed.record_path)
-    }
-}
-
 /// Moves `content` into a volume, unless the app has changed a file that is in both. Returns whether it did.
 pub(super) fn merge_if_compatible(content: &Path, directory: &Path, volume: &str) -> io::Result<bool> {
-    let seed = Seed::open(directory, INITIAL, volume, String::new());
+    let seed = Seed::open(directory, OF_BUILD, volume, String::new());
     if seed.compare(content)?.conflict.is_some() {
         return Ok(false);
     }
@@ -289,39 +405,52 @@ mod tests {
     }
 
     #[test]
-    fn a_volume_follows_its_source_until_the_app_changes_a_file() {
+    fn a_volume_follows_its_source_until_the_app_writes_to_it() {
         let volume = Fixture(tempfile::tempdir().unwrap());
-        assert_eq!(volume.deploy(&[("a", "1"), ("d/b", "1")]), None);
-        fs::write(volume.path("d/upload"), "mine").unwrap();
-        assert_eq!(volume.deploy(&[("a", "2"), ("d/b", "1"), ("e/c", "1")]), None);
-        assert!(
-            volume
-                .deploy(&[("a", "3"), ("d/b", "1")])
-                .unwrap()
-                .contains("keeps the files")
-        );
-        assert_eq!(
-            ["a", "d/upload", "e/c"].map(|it| volume.read(it)),
-            ["3", "mine", "1"]
-        );
+        assert_eq!(volume.deploy(&[("a", "1"), ("d/b", "1"), ("old", "1")]), None);
+        for version in ["2", "3"] {
+            let warning = volume.deploy(&[("a", version), ("d/b", "1")]).unwrap();
+            assert!(warning.contains("keeps the files"), "{warning}");
+            assert_eq!(["a", "old"].map(|it| volume.read(it)), [version, "1"]);
+        }
 
-        assert!(
-            volume
-                .deploy(&[("a", "4"), ("d/upload", "theirs")])
-                .unwrap()
-                .contains("./d/upload")
-        );
-        fs::write(volume.path("d/b"), "mine").unwrap();
-        assert!(
-            volume
-                .deploy(&[("a", "4"), ("d/b", "1")])
-                .unwrap()
-                .contains("./d/b")
-        );
+        fs::write(volume.path("a-wal"), "mine").unwrap();
         assert_eq!(
-            ["a", "d/upload", "d/b"].map(|it| volume.read(it)),
-            ["3", "mine", "mine"]
+            volume.deploy(&[("a", "3"), ("d/b", "1"), ("old", "1"), ("e/c", "1")]),
+            None
         );
+        let warning = volume.deploy(&[("a", "4"), ("d/b", "1"), ("new", "1")]).unwrap();
+        assert!(warning.contains("./a-wal"), "{warning}");
+        fs::write(volume.path("d/b"), "mine").unwrap();
+        let warning = volume.deploy(&[("a", "3"), ("d/b", "2")]).unwrap();
+        assert!(warning.contains("./d/b"), "{warning}");
+        assert_eq!(
+            ["a", "d/b", "e/c", "new"].map(|it| volume.read(it)),
+            ["3", "mine", "1", ""]
+        );
+    }
+
+    #[test]
+    fn a_build_is_reported_only_if_it_changes_files_that_the_volume_cannot_take() {
+        let volume = Fixture(tempfile::tempdir().unwrap());
+        let (store, app) = (Store::new(volume.0.path().to_owned()), Name("app".into()));
+        fs::create_dir_all(volume.path("")).unwrap();
+        fs::write(volume.path("settings"), "mine").unwrap();
+        let build = |version: &str, installer: &str| {
+            let scratch = tempfile::tempdir_in(volume.0.path()).unwrap();
+            let content = scratch.path().join("content");
+            fs::create_dir(&content).unwrap();
+            fs::write(content.join("installer"), installer).unwrap();
+            store
+                .seed_of_build(&app, "v", version)
+                .apply_build(&content)
+                .unwrap();
+            store.seed_of_build(&app, "v", version).difference()
+        };
+        assert!(build("1", "a").unwrap().contains("lacks ./installer"));
+        assert_eq!(build("2", "a"), None);
+        assert!(build("3", "b").unwrap().contains("./installer"));
+        assert!(!volume.path("installer").exists());
     }
 
     #[test]

@@ -23,9 +23,9 @@ const RETENTION: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The directories of a replica in which it can write.
 const WRITABLE: [&str; 3] = ["app", "home", "tmp"];
 /// Directories with the files of package managers and tools, not of the app.
-const SKIPPED: [&str; 6] = ["node_modules", "site-packages", ".cache", ".npm", ".pki", ".git"];
+pub(super) const SKIPPED: [&str; 6] = ["node_modules", "site-packages", ".cache", ".npm", ".pki", ".git"];
 /// Files that complete a database, by the suffix after its name.
-const JOURNALS: [&str; 3] = ["-wal", "-journal", ".wal"];
+pub(super) const JOURNALS: [&str; 3] = ["-wal", "-journal", ".wal"];
 /// SQLite databases are recognized by their content, and others by these extensions.
 const EXTENSIONS: [&str; 5] = ["db", "sqlite", "sqlite3", "duckdb", "rdb"];
 const SQLITE_HEADER: &[u8; 16] = b"SQLite format 3\0";
@@ -44,7 +44,7 @@ fn has_database_extension(path: &Path) -> bool {
         .is_some_and(|it| EXTENSIONS.iter().any(|known| it == *known))
 }
 
-fn is_database(path: &Path) -> bool {
+pub(super) fn is_database(path: &Path) -> bool {
     let mut header = [0; 16];
     has_database_extension(path)
         || open(path).is_ok_and(|mut file| file.read_exact(&mut header).is_ok() && header == *SQLITE_HEADER)
@@ -162,6 +162,9 @@ fn replicas(directory: &Path) -> Vec<(SystemTime, PathBuf)> {
 
 /// The names of the first few databases of the latest replica.
 pub(super) fn file_names(directory: &Path) -> Vec<String> {
+    if super::unsaved::is_store(directory) {
+        return Vec::new();
+    }
     let mut names = BTreeSet::new();
     let mut pending = Vec::from_iter(replicas(directory).pop().map(|(_, path)| path));
     while let Some(directory) = pending.pop() {
@@ -205,7 +208,7 @@ impl Store {
         Ok(rescue.saved)
     }
 
-    /// Deletes saved databases after a week. On a nearly full disk, only the latest replica's stay that long.
+    /// Deletes saved databases and files after a week. On a nearly full disk, only the latest replica's stay that long.
     pub fn expire_databases(&self, now: SystemTime) -> io::Result<()> {
         let is_full = || {
             statvfs(&self.folder).is_ok_and(|it| it.blocks_available() * it.fragment_size() < RESERVE_BYTES)
@@ -215,7 +218,8 @@ impl Store {
             let replicas = replicas(&directory);
             let mut left = replicas.len();
             for (saved_at, path) in replicas {
-                if saved_at + RETENTION < now || (left > 1 && is_full()) {
+                let lacks_space = || is_full() || super::unsaved::exceeds_budget(&directory);
+                if saved_at + RETENTION < now || (left > 1 && lacks_space()) {
                     remove_tree(&path)?;
                     left -= 1;
                 }

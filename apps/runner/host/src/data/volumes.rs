@@ -7,6 +7,7 @@ use nix::fcntl::OFlag;
 use onward_statemachine::deployments::apps::Name;
 use std::fs;
 use std::io;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
@@ -39,12 +40,14 @@ impl Store {
     }
 
     /// Replaces `path` in a replica's copy of the build with a link to a volume. A new volume gets what the build has there.
+    /// An existing one follows `build` if that is given; a command must not replace files that a replica has open.
     pub fn link_volume(
         &self,
         app: &Name,
         user: &User,
         name: &str,
         (tree, path): (&Path, &str),
+        build: Option<&str>,
     ) -> io::Result<()> {
         let _alone = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
         let volume = std::path::absolute(self.make_reachable(app, user)?.join(name))?;
@@ -63,18 +66,27 @@ impl Store {
                 "volume `{name}` must be a directory, but `{path}` is a file"
             )));
         }
-        if fs::symlink_metadata(&volume).is_err() {
-            let new = self.scratch(app, name);
-            remove_tree(&new)?;
-            if built.is_some_and(|it| it.is_dir()) {
-                copy_tree(&link, &new)?;
+        let is_new = fs::symlink_metadata(&volume).is_err();
+        let has_files = built.is_some_and(|it| it.is_dir());
+        let seed = self.seed_of_build(app, name, build.unwrap_or_default());
+        if is_new || (build.is_some() && !seed.is_current()) {
+            let scratch = self.scratch(app, name);
+            let content = scratch.join("content");
+            remove_tree(&scratch)?;
+            fs::DirBuilder::new().mode(0o700).create(&scratch)?;
+            if has_files {
+                copy_tree(&link, &content)?;
             } else {
-                fs::create_dir(&new)?;
+                fs::create_dir(&content)?;
             }
-            super::sync_tree(&new)?;
-            user.give(&new)?;
-            fs::rename(new, &volume)?;
-            self.note_initial_files(app, name)?;
+            super::sync_tree(&content)?;
+            user.give(&content)?;
+            if is_new {
+                seed.fill(&content)?;
+            } else {
+                seed.apply_build(&content)?;
+            }
+            remove_tree(&scratch)?;
         }
         remove_tree(&link)?;
         std::os::unix::fs::symlink(volume, link)

@@ -1,7 +1,7 @@
 //! The output of instances and builds: rotated when it grows too large, read piece by piece, and quoted in failures.
 //!
 //! An output is one file that processes append to. Once it is too large, it is copied to a second file, which is replaced, and
-//! then truncated. A reader that was in the middle finds the rest in the copy.
+//! the copied part is removed. A reader that was in the middle finds the rest in the copy.
 //!
 //! Limits: [`LOG_BYTES_MAX`], `PIECE_BYTES`, `COPIED_BYTES_MAX`, `QUOTED_LINES`, `QUOTED_BYTES`.
 
@@ -13,6 +13,7 @@ pub use times::{MARK_INTERVAL, Marking, begin, mark};
 
 pub use onward_formats::reason::{with_block, without_output};
 
+use nix::fcntl::{FallocateFlags, fallocate};
 use onward_formats::reason;
 use onward_node::{LogPosition, Piece, Start};
 use std::fs::File;
@@ -36,6 +37,19 @@ const QUOTED_LINES: usize = 20;
 const QUOTED_BYTES: usize = 1700;
 /// The most characters of one quoted line.
 const QUOTED_LINE_CHARS: usize = 400;
+
+/// What marks a line as an error, in lowercase.
+const ERROR_MARKS: [&str; 9] = [
+    "error:",
+    "error]",
+    "error[",
+    "error ",
+    "err!",
+    "err_",
+    "exception:",
+    "fatal",
+    "panic",
+];
 
 /// Held while an output is rotated, so that no reader sees the file and its copy at odds.
 static EMPTYING: RwLock<()> = RwLock::new(());
@@ -64,6 +78,12 @@ pub fn append(log: &Path, lines: &str) -> io::Result<()> {
         .append(true)
         .open(log)?
         .write_all(lines.as_bytes())
+}
+
+/// Runs a write to a log while no rotation could lose it.
+pub fn between_rotations<T>(write: impl FnOnce() -> T) -> T {
+    let _guard = EMPTYING.read().unwrap_or_else(PoisonError::into_inner);
+    write()
 }
 
 /// Where the older part of an output is.
@@ -226,15 +246,42 @@ pub fn rotate(log: &Path, bytes_max: u64) -> io::Result<()> {
     io::copy(&mut (&file).take(COPIED_BYTES_MAX + (1 << 20)), &mut copy)?;
     std::fs::rename(&new, aside(log))?;
     times::put_aside(log)?;
-    // What is written between the last read and the truncation is lost, so nothing slow may come between them.
-    io::copy(&mut (&file).take(LOG_BYTES_MAX), &mut copy)?;
-    file.set_len(0)?;
+    let copied = file.stream_position()?;
+    match remove_start(&file, copied) {
+        Some(removed) => copy.set_len(copy.metadata()?.len() - (copied - removed))?,
+        None => {
+            // What is written between the last read and the truncation is lost, so nothing slow may come between them.
+            io::copy(&mut (&file).take(LOG_BYTES_MAX), &mut copy)?;
+            file.set_len(0)?;
+        }
+    }
     cursor::note_rotation(log)
+}
+
+/// Removes the whole blocks among the first bytes of a file, atomically with respect to its writers. Returns how many bytes that
+/// are, or `None` if the file system cannot do it; ext4 and XFS can.
+fn remove_start(file: &File, bytes: u64) -> Option<u64> {
+    let block = file.metadata().ok()?.blksize();
+    // The range must end before the file does.
+    let removed = bytes.checked_sub(1)? / block * block;
+    fallocate(
+        file,
+        FallocateFlags::FALLOC_FL_COLLAPSE_RANGE,
+        0,
+        removed.cast_signed(),
+    )
+    .ok()?;
+    Some(removed)
 }
 
 /// Appends the last output in `log` to `how`, which says how a program ended.
 pub fn with_output(how: &str, log: &Path) -> String {
-    with_tail(how, &tail(log).unwrap_or_default())
+    with_output_after(how, log, 0)
+}
+
+/// As [`with_output`], without the first `offset` bytes of the log.
+pub fn with_output_after(how: &str, log: &Path, offset: u64) -> String {
+    with_tail(how, &tail(log, offset).unwrap_or_default())
 }
 
 /// Like [`with_output`], given the last bytes of the log.
@@ -247,37 +294,47 @@ pub fn with_tail(how: &str, tail: &[u8]) -> String {
 
 /// The last non-blank lines of an output, as far as they fit, without terminal control codes.
 pub fn quoted(log: &Path) -> Option<String> {
-    last_lines(&tail(log)?)
+    last_lines(&tail(log, 0)?)
 }
 
-fn tail(log: &Path) -> Option<Vec<u8>> {
+fn tail(log: &Path, offset: u64) -> Option<Vec<u8>> {
     let file = File::open(log).ok()?;
     let length = file.metadata().ok()?.len();
-    let mut tail = vec![0; length.min(TAIL_BYTES as u64) as usize];
+    // A log that is shorter has been rotated.
+    let written = length.checked_sub(offset).unwrap_or(length);
+    let mut tail = vec![0; written.min(TAIL_BYTES as u64) as usize];
     let from = length - tail.len() as u64;
     file.read_exact_at(&mut tail, from).ok()?;
     Some(tail)
 }
 
+/// The cause of a failure is often followed by a long traceback, so the first error is quoted too.
 fn last_lines(tail: &[u8]) -> Option<String> {
     let text = plain(&String::from_utf8_lossy(tail));
-    let mut lines: Vec<String> = Vec::new();
+    let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+    let lines = Vec::from_iter(lines.map(|line| String::from_iter(line.chars().take(QUOTED_LINE_CHARS))));
+    let start = start_of_last(&lines, QUOTED_BYTES)?;
+    let Some(error) = lines[..start].iter().find(|line| is_error(line)) else {
+        return Some(lines[start..].join("\n"));
+    };
+    // This also leaves space for advice, which would displace the first lines.
+    let start = start_of_last(&lines, (QUOTED_BYTES / 2).saturating_sub(error.len()))?;
+    Some(format!("{error}\n...\n{}", lines[start..].join("\n")))
+}
+
+/// The first of the last lines that fit into a quote. The last line always does.
+fn start_of_last(lines: &[String], bytes_max: usize) -> Option<usize> {
     let mut bytes = 0;
-    for line in text
-        .lines()
-        .rev()
-        .map(str::trim_end)
-        .filter(|line| !line.is_empty())
-    {
-        let line: String = line.chars().take(QUOTED_LINE_CHARS).collect();
+    let fitting = lines.iter().rev().take(QUOTED_LINES).take_while(|line| {
         bytes += line.len() + 1;
-        if lines.len() == QUOTED_LINES || (bytes > QUOTED_BYTES && !lines.is_empty()) {
-            break;
-        }
-        lines.push(line);
-    }
-    lines.reverse();
-    (!lines.is_empty()).then(|| lines.join("\n"))
+        bytes <= bytes_max
+    });
+    lines.len().checked_sub(fitting.count().max(1))
+}
+
+fn is_error(line: &str) -> bool {
+    let line = line.to_lowercase();
+    ERROR_MARKS.iter().any(|mark| line.contains(mark))
 }
 
 /// Text without control characters but line ends and tabs, and without the escape sequences that begin with one
@@ -374,6 +431,55 @@ mod tests {
     }
 
     #[test]
+    fn a_rotation_loses_nothing_that_is_written_meanwhile() {
+        // Temporary directories are often in memory, which cannot remove the start of a file.
+        let folder = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+        let log = folder.path().join("log");
+        append(&log, &"x".repeat(1 << 20));
+        let can_remove_start =
+            remove_start(&File::options().write(true).open(&log).unwrap(), 1 << 20).is_some();
+        std::fs::write(&log, "").unwrap();
+        let lines = Vec::from_iter((0..100_000).map(|number| format!("line {number}\n")));
+        let mut read = String::new();
+        let mut rotate_and_read = || {
+            if log.metadata().unwrap().len() > 1 << 16 {
+                rotate(&log, 1 << 16).unwrap();
+                read += &std::fs::read_to_string(aside(&log)).unwrap();
+            }
+        };
+        std::thread::scope(|scope| {
+            let writer = scope.spawn(|| lines.iter().for_each(|line| append(&log, line)));
+            while !writer.is_finished() {
+                if can_remove_start {
+                    rotate_and_read();
+                }
+            }
+        });
+        rotate_and_read();
+        read += &std::fs::read_to_string(&log).unwrap();
+        assert!(read == lines.concat());
+    }
+
+    #[test]
+    fn the_first_error_of_an_attempt_is_quoted() {
+        let folder = tempfile::tempdir().unwrap();
+        let log = folder.path().join("log");
+        let earlier = "error: earlier\n";
+        append(
+            &log,
+            &format!(
+                "{earlier}starting\nKeyError: 'KEY'\n{}",
+                "  in a frame\n".repeat(40)
+            ),
+        );
+        let reason = with_output_after("it ended", &log, earlier.len() as u64);
+        assert!(
+            reason.contains("output:\nKeyError: 'KEY'\n...\n  in a frame"),
+            "{reason}"
+        );
+    }
+
+    #[test]
     fn a_flood_of_output_keeps_its_beginning_and_end() {
         let folder = tempfile::tempdir().unwrap();
         let log = folder.path().join("log");
@@ -399,7 +505,11 @@ mod tests {
         }
         let reason = with_output("it ended", &log);
         let lines: Vec<&str> = reason.lines().collect();
-        assert_eq!((lines.len(), lines[1], lines[20]), (21, "  line 11", "  line 30"));
+        assert_eq!(
+            (lines.len(), lines[1], lines[3], lines[22]),
+            (23, "error: no port", "  line 11", "  line 30")
+        );
+        std::fs::write(&log, "").unwrap();
         for _ in 0..30 {
             append(&log, &format!("{}\n", "ü".repeat(1000)));
         }

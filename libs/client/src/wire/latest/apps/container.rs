@@ -126,4 +126,25 @@ pub struct Service {
     /// Whether the service runs to completion in each deploy of the group, instead of having replicas.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_off: bool,
+    /// The services that must have started before this one starts. Unlike `depends_on`, they need not be healthy.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub starts_after: BTreeSet<String>,
+    /// When the service's replica is restarted. Default: `always`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestartPolicy>,
+    /// Whether the service can be healthy although nothing listens on its `port`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional_port: bool,
+}
+
+/// When the replica of a service is restarted. Later versions may add values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(rename_all = "snake_case")]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppRestartPolicy)]
+pub enum RestartPolicy {
+    /// Whenever it exits.
+    Always,
+    /// Unless it exits with status 0. The service is then complete until the next deploy or restart. Requires `single`.
+    OnFailure,
 }

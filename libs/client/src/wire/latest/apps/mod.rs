@@ -96,8 +96,11 @@ pub struct App {
     /// When the preview expires, unless its branch receives another push. Present only for previews.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires: Option<Time>,
-    /// The fields of `spec` that `onward.yaml` in the app's repository sets. The next push resets them to the file's
-    /// values. Variables, secrets and replica counts are never listed, because changes to them persist.
+    /// Whether the app is a service that has exited with status 0, and is not restarted.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub completed: bool,
+    /// The fields of `spec` that `onward.yaml` in the app's repository sets. A push that changes one in the file replaces
+    /// its value. Variables, secrets and replica counts are never listed, because changes to them persist.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repository_fields: Vec<String>,
 }
@@ -446,6 +449,7 @@ impl App {
             None if !self.running => ("stopped", Inactive),
             None if !self.spec.services.is_empty() && serving.rollout.is_some() => ("rolling out", Changing),
             None if !self.spec.services.is_empty() && serving.release.is_some() => ("group", Healthy),
+            None if self.completed => ("completed", Healthy),
             None if self.spec.service.as_ref().is_some_and(|it| it.one_off)
                 && serving.release.is_some()
                 && serving.rollout.is_none() =>

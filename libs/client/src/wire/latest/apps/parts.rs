@@ -144,4 +144,6 @@ pub enum Instruction {
     Entrypoint,
     /// The image's `HEALTHCHECK` command.
     Healthcheck,
+    /// The init process that Onward adds to a container. Without it, the image's command is process 1.
+    Init,
 }

@@ -220,6 +220,9 @@ pub struct Spec {
     /// The Compose files that each push deploys, such as `[compose.yaml]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub compose: Vec<String>,
+    /// For a group, the volume that each `name` in its Compose files stands for. Onward maintains this field.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub volume_names: BTreeMap<String, String>,
 }
 
 impl Spec {
@@ -302,6 +305,7 @@ impl Default for Spec {
             services: BTreeSet::new(),
             service: None,
             compose: Vec::new(),
+            volume_names: BTreeMap::new(),
         }
     }
 }

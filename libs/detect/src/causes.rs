@@ -1,0 +1,116 @@
+//! Recognizes the usual causes of a failure in the output of an app.
+
+use crate::source::{capture, captures, regex};
+
+/// The kinds of add-on, with their usual ports or sockets, and the variable that has their URL.
+const DATABASES: [(&str, &[&str], &str); 4] = [
+    ("postgres", &["5432", ".s.PGSQL"], "DATABASE_URL"),
+    (
+        "mariadb",
+        &["3306", "mysqld.sock", "MySQL server"],
+        "DATABASE_URL",
+    ),
+    ("redis", &["6379"], "REDIS_URL"),
+    ("mongodb", &["27017"], "MONGODB_URI"),
+];
+const UNSET: [&str; 3] = [
+    r#"(?:KeyError:|key not found:|nil for key) ['"]([A-Z][A-Z0-9_]{2,60})['"]"#,
+    r#"\b([A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,40})\b['"`:]* (?i:(?:(?:env|environment) )?(?:var |variable |setting )?(?:is |was )?(?:not set|not defined|not found|undefined|missing|required|must be (?:set|defined|provided)|must not be empty|unbound variable|parameter not set))"#,
+    r"\b(?i:missing|set the|required|undefined|variable not found)\b[^\n]{0,40}?\b([A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,40})\b",
+];
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Cause {
+    /// The kind of add-on, and the variable with its URL.
+    MissingDatabase(&'static str, &'static str),
+    MissingVariable(String),
+    /// As the app has named it.
+    MissingDirectory(String),
+    /// SQLite does not name the file.
+    MissingDatabaseFile,
+}
+
+/// `is_set` tells whether the app has a variable.
+pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> {
+    let names = UNSET.iter().flat_map(|pattern| captures(pattern, output));
+    let mut names =
+        names.filter(|name| !is_set(name) && !name.starts_with("ERR_") && !name.ends_with("_NOT_FOUND"));
+    if let Some(name) = names.next() {
+        return Some(match DATABASES.iter().find(|(.., variable)| *variable == name) {
+            Some(&(kind, _, variable)) => Cause::MissingDatabase(kind, variable),
+            None => Cause::MissingVariable(name),
+        });
+    }
+    let is_refused = regex(r"(?i)refused|connect.*(failed|error)|(can't|cannot|could not|unable to) connect");
+    let is_local = regex(r"localhost|127\.0\.0\.1|::1|socket");
+    for line in output
+        .lines()
+        .filter(|line| is_refused.is_match(line) && is_local.is_match(line))
+    {
+        let named = DATABASES
+            .iter()
+            .find(|(_, marks, _)| marks.iter().any(|it| line.contains(it)));
+        if let Some(&(kind, _, variable)) = named {
+            return Some(Cause::MissingDatabase(kind, variable));
+        }
+    }
+    if regex("unable to open database file|SQLITE_CANTOPEN|database because the directory does not exist")
+        .is_match(output)
+    {
+        return Some(Cause::MissingDatabaseFile);
+    }
+    let directory = capture(
+        r"(?:ENOENT|EACCES|EROFS): [a-z -]+, (?:mkdir|scandir) '([A-Za-z0-9_./-]{1,300})'",
+        output,
+    );
+    let parent = || {
+        capture(
+            r"(?:ENOENT: [a-z ]+, open|No such file or directory:|Permission denied:) '([A-Za-z0-9_./-]{1,300})/[^/']+'",
+            output,
+        )
+    };
+    directory.or_else(parent).map(Cause::MissingDirectory)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_messages_of_common_runtimes_are_recognized() {
+        let variable = |name: &str| Some(Cause::MissingVariable(name.to_owned()));
+        let postgres = Some(Cause::MissingDatabase("postgres", "DATABASE_URL"));
+        for (output, expected) in [
+            ("KeyError: 'SECRET_KEY'", variable("SECRET_KEY")),
+            (
+                "ImproperlyConfigured: The SECRET_KEY setting must not be empty.",
+                variable("SECRET_KEY"),
+            ),
+            ("Set the API_TOKEN environment variable", variable("API_TOKEN")),
+            ("start.sh: 1: APP_KEY: parameter not set", variable("APP_KEY")),
+            ("KeyError: 'PRESENT'", None),
+            (
+                "error: Environment variable not found: DATABASE_URL.",
+                postgres.clone(),
+            ),
+            ("Error: connect ECONNREFUSED 127.0.0.1:5432", postgres),
+            ("Error: connect ECONNREFUSED 10.0.0.7:5432", None),
+            (
+                "Error 111 connecting to localhost:6379. Connection refused.",
+                Some(Cause::MissingDatabase("redis", "REDIS_URL")),
+            ),
+            (
+                "sqlite3.OperationalError: unable to open database file",
+                Some(Cause::MissingDatabaseFile),
+            ),
+            (
+                "ENOENT: no such file or directory, open 'data/users.json'",
+                Some(Cause::MissingDirectory("data".to_owned())),
+            ),
+            ("ENOENT: no such file or directory, open 'config.json'", None),
+            ("required by x\n  code: 'MODULE_NOT_FOUND'", None),
+        ] {
+            assert_eq!(find_cause(output, |name| name == "PRESENT"), expected, "{output}");
+        }
+    }
+}
