@@ -3,6 +3,7 @@
 use crate::convert::{Convert, TryConvertFrom};
 use crate::deployments::{apps, builds, instances, jobs, releases};
 use crate::machines::{boots, reboots};
+use crate::manifest::groups;
 use crate::objects::convert;
 use crate::server::answer::Answer;
 use crate::server::app::App;
@@ -27,6 +28,11 @@ endpoints! {
 async fn batch(app: App, call: Call, LargeJson(batch): LargeJson<Batch>) -> Answer {
     let mut command = Command::try_convert_from(batch)?;
     let is_made = instances::name_replaced(&app, &mut command).await?;
+    if let Command::Batch(commands) = &command {
+        for command in commands {
+            groups::before_deploy(&app, &call, command).await?;
+        }
+    }
     let done = if is_made {
         let is_batch = |reply: &Reply| matches!(reply, Reply::Batch(_));
         app.propose_made(call, command, is_batch).await?

@@ -82,4 +82,10 @@ fn another_app_reads_or_writes_a_database_under_its_own_variable_names() {
         ]);
         String::from_utf8_lossy(&login.stderr).contains("password authentication failed")
     });
+
+    told(&cluster, "app delete shop --yes");
+    eventually("the password changes without the add-on's app", || {
+        let rotated = cluster.cli(&["addon", "rotate-password", "shop", "postgres", "--yes"]);
+        rotated.status.success()
+    });
 }

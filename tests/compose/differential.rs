@@ -140,8 +140,9 @@ fn services_start_stop_and_own_their_files_as_with_docker_compose() {
 
         file["services"]["s0"]["environment"]["VERSION"] = json!("2");
         pair.project.write("compose.yaml", &file.to_string());
-        pair.both("up", "--detach", "");
-        pair.compare("a change", 2 + jobs);
+        // Without a service's name, Compose would also repeat the jobs.
+        pair.both("up", "--detach s0", "");
+        pair.compare("a change", 2);
 
         pair.observe("touch /log/s0.crash");
         pair.compare("a crash", 2);

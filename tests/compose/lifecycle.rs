@@ -52,6 +52,9 @@ fn a_job_runs_once_and_a_rollback_undoes_one_change_of_a_service() {
     project.ok("rollback shop");
     assert!(json(&cluster, "app get shop-web")["spec"]["env"]["COLOR"].is_null());
     assert_eq!(instance(&cluster, "shop-worker"), worker);
+    project.write("compose.yaml", &SHOP.replace("echo created", "echo changed"));
+    project.ok("compose up");
+    assert_eq!(json(&cluster, "app get shop-import")["serving"]["release"], 1);
     assert_eq!(page(&cluster, "shop-web", "rows"), "row");
     assert!(!alarms(&cluster).contains("shop-import"), "{}", alarms(&cluster));
 }
@@ -98,7 +101,7 @@ fn the_variables_of_a_pushed_project_reach_its_services() {
     said(&project.push("shop"));
     let variables = || cluster.ok(&["exec", "shop-web", "--", "sh", "-c", "echo $NAME $TITLE"]);
     assert_eq!(variables(), "one one\n");
-    project.ok("env set shop NAME=two");
+    project.ok("app set shop NAME=two");
     assert_eq!(variables(), "two two\n");
     project.ok("env set shop NAME=three --no-deploy");
     project.ok("deploy shop");

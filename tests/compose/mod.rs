@@ -68,7 +68,7 @@ impl<'a> Project<'a> {
         for line in [
             "init -q -b main",
             "add .",
-            "-c user.name=test -c user.email=test@localhost commit -q -m change",
+            "-c user.name=test -c user.email=test@localhost commit -q --allow-empty -m change",
         ] {
             said(&self.command("git", line));
         }

@@ -25,6 +25,10 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
         "{output}"
     );
     assert_eq!(run("cat plugins/login"), "fixed");
+    run("echo mine >notes");
+    let restarted = cluster.cli(&["app", "restart", "shop"]);
+    let output = String::from_utf8_lossy(&restarted.stderr);
+    assert!(output.contains("wrote to notes"), "{output}");
 
     clone.write(
         "Procfile",
@@ -35,7 +39,7 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
     for expected in [
         "error: SECRET_KEY is not set",
         "onward env set shop SECRET_KEY=",
-        "onward logs shop --instance 3",
+        "onward logs shop --instance 4",
     ] {
         assert!(!is_accepted && output.contains(expected), "{output}");
     }

@@ -5,7 +5,7 @@ use super::{Draft, Manifest, draft, prepare, tried};
 use crate::convert::ConvertFrom;
 use crate::deployments::apps::repository_manifest;
 use crate::server::access::Kind;
-use crate::server::answer::ReadResult;
+use crate::server::answer::{Done, ReadResult};
 use crate::server::app::App;
 use crate::server::names::stored_name;
 use crate::server::problem::{self, Problem};
@@ -16,7 +16,7 @@ use crate::wire::manifest::GroupPlan;
 use onward_compose::Deployed;
 use onward_statemachine::deployments::apps::{self, EnvValue, Name, SourceId};
 use onward_statemachine::deployments::instances::groups::Member;
-use onward_statemachine::deployments::instances::{self, Step};
+use onward_statemachine::deployments::instances::{self, Code, Step};
 use onward_statemachine::deployments::{data, pushes, releases};
 use onward_statemachine::teams::{self, Owned};
 use onward_statemachine::{Command, Fault, Outcome, View, files, system};
@@ -235,23 +235,62 @@ fn deployed(view: &dyn View, group: &Name, stored: &apps::Spec) -> Result<Deploy
     })
 }
 
-/// The commit that a request deploys.
+/// The commit that a command deploys.
 #[derive(Clone, Copy)]
-pub(crate) enum Commit<'a> {
+enum Commit<'a> {
     Serving,
     /// Of the declared ref, unless that was rolled back.
     Newest,
     Named(&'a str),
 }
 
-/// Declares the services of a pushed project again, if a deploy of its group has another commit or other variables than its
-/// release.
-pub(crate) async fn declare_again(
+fn deployed_commit(command: &Command) -> Option<(&Name, Commit<'_>)> {
+    match command {
+        Command::Instances(
+            instances::Command::Deploy { app, reference }
+            | instances::Command::Release {
+                app,
+                code: Code::Anew { reference },
+            },
+        ) => Some((app, reference.as_deref().map_or(Commit::Newest, Commit::Named))),
+        Command::Instances(instances::Command::Release { app, .. }) => Some((app, Commit::Serving)),
+        _ => None,
+    }
+}
+
+/// Brings the services up to date if a command deploys a pushed project.
+pub(crate) async fn before_deploy(app: &App, call: &Call, command: &Command) -> Result<(), Problem> {
+    match deployed_commit(command) {
+        Some((group, commit)) if is_pushed(app, group) => declare_again(app, call, group, commit).await,
+        _ => Ok(()),
+    }
+}
+
+/// Changes an app and deploys it. That is one revision, unless the services of a pushed project must be declared in between.
+pub(crate) async fn set_and_deploy(
     app: &App,
-    call: &Call,
-    group: &Name,
-    commit: Commit<'_>,
-) -> Result<(), Problem> {
+    call: Call,
+    set: Command,
+    deploy: Command,
+) -> Result<Done, Problem> {
+    if !deployed_commit(&deploy).is_some_and(|(group, _)| is_pushed(app, group)) {
+        return app.propose_together(call, vec![set, deploy]).await;
+    }
+    app.propose(without_id(&call), set).await?;
+    before_deploy(app, &call, &deploy).await?;
+    app.propose_together(call, vec![deploy]).await
+}
+
+/// For a command that precedes the one that a request's ID stands for.
+fn without_id(call: &Call) -> Call {
+    Call {
+        command_id: None,
+        actor: call.actor.clone(),
+    }
+}
+
+/// Declares the services of a pushed project again, with the group's present variables.
+async fn declare_again(app: &App, call: &Call, group: &Name, commit: Commit<'_>) -> Result<(), Problem> {
     let due = app.read(Fresh::default(), |view| {
         let Some(apps::App { spec, .. }) = apps::get(view, group)? else {
             return Ok(None);
@@ -272,25 +311,26 @@ pub(crate) async fn declare_again(
             Commit::Newest => resolve(spec.source.reference()).filter(|it| !rolled_back.contains(it)),
             Commit::Named(name) => resolve(name),
         };
-        let commit = commit.unwrap_or_else(|| release.commit.clone());
-        Ok((commit != release.commit || spec.env != release.spec.env).then_some((spec, commit)))
+        Ok(Some((spec, commit.unwrap_or(release.commit))))
     });
     let Some((spec, commit)) = due.await?.value else {
         return Ok(());
     };
     let checkout = app.git.check_out(group, &commit).await?;
-    let call = Call {
-        command_id: None,
-        actor: call.actor.clone(),
-    };
-    let declared = declare_pushed(app, call, (group, &spec), checkout.path().join("tree")).await;
+    let declared = declare_pushed(
+        app,
+        without_id(call),
+        (group, &spec),
+        checkout.path().join("tree"),
+    )
+    .await;
     declared
         .map(drop)
         .map_err(|why| Invalid::new("compose", why).into())
 }
 
 /// Whether an app is a group whose services come from a pushed Compose project.
-pub(crate) fn is_pushed(app: &App, group: &Name) -> bool {
+fn is_pushed(app: &App, group: &Name) -> bool {
     let spec = app
         .dependencies
         .reader

@@ -69,7 +69,17 @@ pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> 
             output,
         )
     };
-    directory.or_else(parent).map(Cause::MissingDirectory)
+    // Python has one message for files and directories. A name without an extension is usually a directory.
+    let without_extension = || {
+        capture(
+            r"No such file or directory: '([A-Za-z0-9_./-]{1,300}/[A-Za-z0-9_-]{1,60})'",
+            output,
+        )
+    };
+    directory
+        .or_else(without_extension)
+        .or_else(parent)
+        .map(Cause::MissingDirectory)
 }
 
 #[cfg(test)]
@@ -106,6 +116,10 @@ mod tests {
             (
                 "ENOENT: no such file or directory, open 'data/users.json'",
                 Some(Cause::MissingDirectory("data".to_owned())),
+            ),
+            (
+                "[Errno 2] No such file or directory: '/app/packages'",
+                Some(Cause::MissingDirectory("/app/packages".to_owned())),
             ),
             ("ENOENT: no such file or directory, open 'config.json'", None),
             ("required by x\n  code: 'MODULE_NOT_FOUND'", None),

@@ -128,7 +128,12 @@ pub(crate) async fn rollout(
         .map(|detection| detection.summary)
         .unwrap_or_default();
     for note in lineage.findings.notes.iter().filter(|note| !shown.contains(note)) {
-        sideband.write_line(&format!("{app}: note: {note}")).await;
+        let label = if note.starts_with("warning: ") {
+            ""
+        } else {
+            "note: "
+        };
+        sideband.write_line(&format!("{app}: {label}{note}")).await;
     }
     sideband
         .write_line(&format!(

@@ -113,11 +113,14 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
     if let Some(Ok(reset)) = merged_by(Unchanged::Reset).ok().map(Convert::try_convert) {
         warnings.extend(differences(&reset, &merged).into_iter().map(|it| {
             format!(
-                "`{}` was changed outside of the file, and keeps that value until the file changes it",
+                "`{}` was changed outside of the file, and keeps that value",
                 it.field
             )
         }));
     }
+    let volumes = stored.container.volumes.keys();
+    let removed = volumes.filter(|name| !merged.container.volumes.contains_key(*name));
+    warnings.extend(removed.map(|name| Spec::removed_volume_warning(name)));
     merged.repository_manifest = Some(Value::Object(file).to_string());
     Ok(Merge {
         changes: changes(stored, &merged),
@@ -378,6 +381,10 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
             // A process or an environment that was removed elsewhere returns as a whole.
             Rule::FileWins
                 if unchanged == Unchanged::Kept && file.get(name) == last.get(name) && !was_removed => {}
+            Rule::FileWins if unchanged == Unchanged::Kept && name == "routes" => {
+                let routes = with_added_hosts(current, last, file);
+                put(current, name, routes);
+            }
             Rule::FileWins => put(current, name, wanted),
             Rule::Count if COUNTS.contains(&name.as_str()) && !is_scaled => put(current, name, wanted),
             Rule::Count if !COUNTS.contains(&name.as_str()) && current.get(name) == last.get(name) => {
@@ -409,6 +416,29 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
             merge_variables(current, last, file, pair);
         }
     }
+}
+
+/// The file's routes, and those of the hosts that were added elsewhere.
+fn with_added_hosts(current: &Fields, last: &Fields, file: &Fields) -> Option<Value> {
+    let of = |fields: &Fields| {
+        fields
+            .get("routes")
+            .and_then(Value::as_array)
+            .cloned()
+            .unwrap_or_default()
+    };
+    let (mut routes, known) = (of(file), [of(last), of(file)].concat());
+    let host = |route: &Value| {
+        route["host"]
+            .as_str()
+            .map(|it| it.trim_end_matches('.').to_lowercase())
+    };
+    routes.extend(
+        of(current)
+            .into_iter()
+            .filter(|route| known.iter().all(|it| host(it) != host(route))),
+    );
+    (file.contains_key("routes") || !routes.is_empty()).then(|| routes.into())
 }
 
 /// A count as the stored declaration has it, which omits defaults. An environment has no default of its own.
@@ -476,6 +506,21 @@ mod tests {
             "{warnings:?}"
         );
         assert_eq!(push(&spec, "{run: b}").run, "b");
+    }
+
+    #[test]
+    fn an_added_domain_survives_a_change_of_the_routes() {
+        let mut spec = push(&created(), "{run: a, routes: [{host: one.example}]}");
+        spec.routes
+            .extend(push(&created(), "{run: a, routes: [{host: two.example}]}").routes);
+        let expected = push(
+            &created(),
+            "{run: a, routes: [{host: three.example}, {host: two.example}]}",
+        );
+        assert_eq!(
+            push(&spec, "{run: a, routes: [{host: three.example}]}").routes,
+            expected.routes
+        );
     }
 
     #[test]

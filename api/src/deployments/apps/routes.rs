@@ -4,6 +4,7 @@ use super::convert::read_app;
 use super::state::with_state;
 use crate::convert::Convert;
 use crate::deployments::missing;
+use crate::manifest::groups;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, page};
 use crate::server::app::App;
@@ -197,18 +198,20 @@ async fn set(
         // Another change meanwhile could require a build.
         expect = expect.or(serving);
     }
-    let mut commands = vec![AnyCommand::Apps(apps::Command::Set {
+    let set = AnyCommand::Apps(apps::Command::Set {
         name: name.clone(),
         spec,
         expect,
-    })];
-    if is_released {
-        commands.push(AnyCommand::Instances(instances::Command::Release {
+    });
+    let done = if is_released {
+        let release = AnyCommand::Instances(instances::Command::Release {
             app: name,
             code: instances::Code::Present,
-        }));
-    }
-    let done = app.propose_together(call, commands).await?;
+        });
+        groups::set_and_deploy(&app, call, set, release).await?
+    } else {
+        app.propose_together(call, vec![set]).await?
+    };
     let rollout = match &done.reply {
         Reply::Batch(replies) => replies.iter().find_map(|reply| match reply {
             Reply::Instances(instances::Reply::Rollout(number)) => Some(number.0),

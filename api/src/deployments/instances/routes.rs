@@ -4,7 +4,7 @@ use super::convert::{wire_failure, wire_rollout};
 use crate::convert::{Convert, ConvertFrom};
 use crate::deployments::{list_of, missing, one_of};
 use crate::kinds::PAGE_ROWS;
-use crate::manifest::groups::{self, Commit};
+use crate::manifest::groups;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
 use crate::server::app::App;
@@ -90,13 +90,12 @@ async fn deploy(
     call: Call,
     MaybeJson(Deploy { reference }): MaybeJson<Deploy>,
 ) -> Answer {
-    let name = Name(name);
-    if groups::is_pushed(&app, &name) {
-        let code = reference.as_deref().map_or(Commit::Newest, Commit::Named);
-        groups::declare_again(&app, &call, &name, code).await?;
-    }
-    let command = instances::Command::Deploy { app: name, reference };
-    queued(&app.propose(call, AnyCommand::Instances(command)).await?)
+    let command = AnyCommand::Instances(instances::Command::Deploy {
+        app: Name(name),
+        reference,
+    });
+    groups::before_deploy(&app, &call, &command).await?;
+    queued(&app.propose(call, command).await?)
 }
 
 async fn release(
@@ -109,44 +108,23 @@ async fn release(
     let spec = new.spec.take();
     new.from = new.from.map(|from| app.stored_app(&from));
     let expect = new.expect_revision.map(Revision);
-    let reference = new.reference.clone();
-    let unnamed = if new.rebuild {
-        Commit::Newest
-    } else {
-        Commit::Serving
-    };
-    let commit = reference.as_deref().map_or(unnamed, Commit::Named);
     let release = AnyCommand::Instances(instances::Command::Release {
         app: name.clone(),
         code: new.try_convert()?,
     });
-    let mut set = match (spec, expect) {
-        (Some(spec), _) => Some(AnyCommand::Apps(apps::Command::Set {
-            spec: Box::new(app.stored_spec(&name, *spec)?.try_convert()?),
-            name: name.clone(),
-            expect,
-        })),
-        (None, None) => None,
+    let done = match (spec, expect) {
+        (Some(spec), _) => {
+            let spec = Box::new(app.stored_spec(&name, *spec)?.try_convert()?);
+            let set = AnyCommand::Apps(apps::Command::Set { name, spec, expect });
+            groups::set_and_deploy(&app, call, set, release).await?
+        }
+        (None, None) => {
+            groups::before_deploy(&app, &call, &release).await?;
+            app.propose(call, release).await?
+        }
         (None, Some(_)) => return Err(Invalid::new("expect_revision", "requires `spec`").into()),
     };
-    if groups::is_pushed(&app, &name) {
-        if let Some(set) = set.take() {
-            let actor = call.actor.clone();
-            app.propose(
-                Call {
-                    command_id: None,
-                    actor,
-                },
-                set,
-            )
-            .await?;
-        }
-        groups::declare_again(&app, &call, &name, commit).await?;
-    }
-    queued(&match set {
-        Some(set) => app.propose_together(call, vec![set, release]).await?,
-        None => app.propose(call, release).await?,
-    })
+    queued(&done)
 }
 
 async fn rollback(

@@ -125,23 +125,40 @@ fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
     let has_addon = |kind: &str| spec.needs.iter().any(|it| it.starts_with(kind));
     Some(match find_cause(output, |name| spec.env.contains_key(name))? {
         Cause::MissingVariable(name) => {
-            format!("the app seems to need the variable {name}: run `onward env set {app} {name}=VALUE --no-deploy`, and deploy again")
+            format!(
+                "the app seems to need the variable {name}: run `onward env set {app} {name}=VALUE --no-deploy`, and deploy again"
+            )
         }
         Cause::MissingDatabase(kind, variable) if has_addon(kind) => {
             format!("the app does not seem to use its {kind} add-on: let it connect to ${variable}")
         }
         Cause::MissingDatabase(kind, variable) => {
-            format!("the app seems to need a database: add `needs: [{kind}]` to onward.yaml, and let it connect to ${variable}")
+            format!(
+                "the app seems to need a database: run `onward addon add {app} {kind}`, and let it connect to ${variable}"
+            )
         }
         Cause::MissingDatabaseFile => {
-            "the directory of the app's SQLite database seems to be missing: add it to onward.yaml, as in `volumes: {data: data}`".to_owned()
+            format!(
+                "the directory of the app's SQLite database seems to be missing: declare it, as in `onward app set {app} --volume data=data`"
+            )
         }
         Cause::MissingDirectory(path) => {
-            let path = path.rsplit_once("/app/").map_or(path.as_str(), |(_, relative)| relative).trim_start_matches("./");
-            if path.is_empty() || path == "." || path.ends_with("/app") || path.contains("..") || (path.starts_with('/') && !spec.is_contained()) {
+            let path = path
+                .rsplit_once("/app/")
+                .map_or(path.as_str(), |(_, relative)| relative)
+                .trim_start_matches("./");
+            if path.is_empty()
+                || path == "."
+                || path.ends_with("/app")
+                || path.contains("..")
+                || (path.starts_with('/') && !spec.is_contained())
+            {
                 return None;
             }
-            format!("if the app stores its data in {path}, add `volumes: {{{}: {path}}}` to onward.yaml", volume_name(path))
+            format!(
+                "if the app stores its data in {path}, run `onward app set {app} --volume {}={path}`",
+                volume_name(path)
+            )
         }
     })
 }

@@ -82,7 +82,12 @@ pub(super) async fn follow(
             )
         }));
     }
-    match rollout_after(&client, app, requested.revision).await? {
+    // An add-on outlives its app.
+    let rollout = match client.app_get(app).await {
+        Err(error) if error.is_not_found() => None,
+        _ => rollout_after(&client, app, requested.revision).await?,
+    };
+    match rollout {
         Some(rollout) => follow_rollout(session, (app, rollout), addon.revision, &changed, waiting).await?,
         None => session.output.done(&addon, |_| changed.clone())?,
     }

@@ -44,7 +44,8 @@ pub(super) async fn share(session: &mut Session<'_>, arguments: Share) -> Result
         .is_some_and(|it| revoke || (read_only && *it == AddonAccess::ReadWrite))
     {
         let what = format!(
-            "reduce the access of app {other}, which changes the password of {target} and interrupts all connections"
+            "{} the access of app {other}, which changes the password of {target} and interrupts all connections",
+            if revoke { "end" } else { "reduce" }
         );
         session.output.confirm(&what, yes)?;
     }

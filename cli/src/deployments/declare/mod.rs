@@ -155,7 +155,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     if let Some(present) = &present {
         for field in reset_by_push(&present.repository_fields, &changes) {
             session.output.message(&format!(
-                "warning: onward.yaml also sets `{}`; your value stays until a push changes that field",
+                "warning: onward.yaml also sets `{}`; a push that changes it there can replace your value",
                 printable(field)
             ));
         }
@@ -294,6 +294,17 @@ async fn warn_of_consequences(
                     "warning: `uses` refers to app `{used}`, which does not exist"
                 ));
             }
+        }
+    }
+    for change in changes {
+        if let Some(name) = change
+            .strip_prefix("volumes.")
+            .and_then(|it| it.strip_suffix(" removed"))
+        {
+            let warning = Spec::removed_volume_warning(name);
+            session
+                .output
+                .message(&format!("warning: {}", printable(&warning)));
         }
     }
     if !has_changed("previews") {

@@ -416,6 +416,12 @@ async fn ended(
         }
         if matches!(rollout.value.what, Kind::Deploy { .. }) {
             tell_notes(session, app, Some(&rollout.value)).await;
+        } else {
+            // The replicas that were replaced may have left files.
+            let notes = session.client.app_get(app).await.map(|found| found.value.notes);
+            for warning in notes.iter().flatten().filter(|it| it.starts_with("warning: ")) {
+                session.output.message(&format!("{app}: {}", printable(warning)));
+            }
         }
     }
     result

@@ -463,7 +463,7 @@ fn deploy(view: &dyn View, member: &Member, is_rebuild: bool) -> Result<Option<C
             app,
             code: Code::Anew { reference },
         })
-    } else if !(spec.is_one_off() || member.is_complete || is_deploying || member.is_outdated(view)?) {
+    } else if !(spec.is_one_off() || is_deploying || member.is_outdated(view)?) {
         None
     } else if member
         .release(view)?

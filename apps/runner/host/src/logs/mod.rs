@@ -126,7 +126,10 @@ fn read_locked(log: &Path, start: Start) -> io::Result<Piece> {
             (offset, _) => LogPosition { aside: id, offset },
         },
     };
-    let piece_at = |file: &File, times: &Times, place: LogPosition| {
+    let piece_at = |file: &File, times: &Times, mut place: LogPosition| {
+        if place.offset == 0 {
+            place.offset = padding(file)?;
+        }
         let mut bytes = piece(file, place.offset)?;
         let times = times.of_piece(place.offset, &mut bytes)?;
         let next = LogPosition {
@@ -247,31 +250,39 @@ pub fn rotate(log: &Path, bytes_max: u64) -> io::Result<()> {
     std::fs::rename(&new, aside(log))?;
     times::put_aside(log)?;
     let copied = file.stream_position()?;
-    match remove_start(&file, copied) {
-        Some(removed) => copy.set_len(copy.metadata()?.len() - (copied - removed))?,
-        None => {
-            // What is written between the last read and the truncation is lost, so nothing slow may come between them.
-            io::copy(&mut (&file).take(LOG_BYTES_MAX), &mut copy)?;
-            file.set_len(0)?;
-        }
+    if !remove_start(&file, copied)? {
+        // What is written between the last read and the truncation is lost, so nothing slow may come between them.
+        io::copy(&mut (&file).take(LOG_BYTES_MAX), &mut copy)?;
+        file.set_len(0)?;
     }
     cursor::note_rotation(log)
 }
 
-/// Removes the whole blocks among the first bytes of a file, atomically with respect to its writers. Returns how many bytes that
-/// are, or `None` if the file system cannot do it; ext4 and XFS can.
-fn remove_start(file: &File, bytes: u64) -> Option<u64> {
-    let block = file.metadata().ok()?.blksize();
+/// Removes the first bytes of a file, atomically with respect to its writers. Returns whether the file system can do that; ext4 and
+/// XFS can. They remove only whole blocks, so the rest becomes [`padding`].
+fn remove_start(file: &File, bytes: u64) -> io::Result<bool> {
+    let block = file.metadata()?.blksize();
     // The range must end before the file does.
-    let removed = bytes.checked_sub(1)? / block * block;
-    fallocate(
-        file,
-        FallocateFlags::FALLOC_FL_COLLAPSE_RANGE,
-        0,
-        removed.cast_signed(),
-    )
-    .ok()?;
-    Some(removed)
+    let removed = bytes.saturating_sub(1) / block * block;
+    let is_removed = block <= PIECE_BYTES as u64
+        && fallocate(
+            file,
+            FallocateFlags::FALLOC_FL_COLLAPSE_RANGE,
+            0,
+            removed.cast_signed(),
+        )
+        .is_ok();
+    if is_removed {
+        file.write_all_at(&vec![0; (bytes - removed) as usize], 0)?;
+    }
+    Ok(is_removed)
+}
+
+/// The number of zero bytes with which a rotated file begins.
+fn padding(file: &File) -> io::Result<u64> {
+    let mut bytes = vec![0; PIECE_BYTES];
+    let length = file.read_at(&mut bytes, 0)?;
+    Ok(bytes[..length].iter().take_while(|byte| **byte == 0).count() as u64)
 }
 
 /// Appends the last output in `log` to `how`, which says how a program ended.
@@ -437,27 +448,30 @@ mod tests {
         let log = folder.path().join("log");
         append(&log, &"x".repeat(1 << 20));
         let can_remove_start =
-            remove_start(&File::options().write(true).open(&log).unwrap(), 1 << 20).is_some();
+            remove_start(&File::options().write(true).open(&log).unwrap(), 1 << 20).unwrap();
         std::fs::write(&log, "").unwrap();
         let lines = Vec::from_iter((0..100_000).map(|number| format!("line {number}\n")));
-        let mut read = String::new();
-        let mut rotate_and_read = || {
-            if log.metadata().unwrap().len() > 1 << 16 {
-                rotate(&log, 1 << 16).unwrap();
-                read += &std::fs::read_to_string(aside(&log)).unwrap();
+        let mut position = cursor::start(&log, onward_statemachine::Millis(0)).unwrap().next;
+        let mut read = Vec::<u8>::new();
+        let mut read_to_end = || loop {
+            let step = position.read(&log).unwrap();
+            read.extend(&step.piece.bytes);
+            position = step.next;
+            if step.piece.end {
+                break;
             }
         };
         std::thread::scope(|scope| {
             let writer = scope.spawn(|| lines.iter().for_each(|line| append(&log, line)));
-            while !writer.is_finished() {
-                if can_remove_start {
-                    rotate_and_read();
-                }
+            while can_remove_start && !writer.is_finished() {
+                read_to_end();
+                rotate(&log, 1 << 16).unwrap();
             }
         });
-        rotate_and_read();
-        read += &std::fs::read_to_string(&log).unwrap();
-        assert!(read == lines.concat());
+        read_to_end();
+        rotate(&log, 1 << 16).unwrap();
+        read_to_end();
+        assert!(read == lines.concat().as_bytes());
     }
 
     #[test]

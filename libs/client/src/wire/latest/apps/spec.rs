@@ -245,6 +245,13 @@ impl Spec {
             "port {port} of app `{app}` is open to everyone, because sign-in does not protect published ports"
         )
     }
+
+    /// The warning for a volume that a change removes.
+    pub fn removed_volume_warning(name: &str) -> String {
+        format!(
+            "volume `{name}` is no longer mounted; its files stay in $DATA_DIR/{name}, and return if you declare it again"
+        )
+    }
 }
 
 impl Default for Spec {
