@@ -198,7 +198,7 @@ fn an_app_that_was_declared_by_hand_is_not_detected_until_it_opts_in() {
 }
 
 #[test]
-fn onward_yaml_wins_over_app_set_except_for_variables() {
+fn a_push_keeps_what_app_set_has_changed() {
     let cluster = Cluster::start(1);
     let clone = Clone::new();
     clone.git(&format!("remote add onward {}/git/shop", cluster.nodes[0].http));
@@ -220,10 +220,11 @@ fn onward_yaml_wins_over_app_set_except_for_variables() {
     );
     assert!(output.contains("onward.yaml"), "{output}");
     clone.commit("three");
-    clone.git("push onward main");
+    let output = clone.git("push onward main");
+    assert!(output.contains("was changed outside of the file"), "{output}");
     assert_eq!(
         ["shop.test", "other.test"].map(|host| page(&cluster, host)),
-        ["three by hand", ""]
+        ["three by hand"; 2]
     );
 
     commit("four", "{replica: 2}");
