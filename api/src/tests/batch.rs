@@ -215,6 +215,7 @@ const RESERVED: &[(&str, &str)] = &[
     ("Instances.Trim", "the leader, for copies that are too many"),
     ("Instances.Halt", "the leader, for an app that was stopped"),
     ("Instances.Release", "an operator, on a route of its own"),
+    ("Instances.RecordServices", "a deploy of a service"),
     ("Instances.Add", "the leader, for a worker that is missing"),
     ("Instances.Retire", "the leader, for a copy that is not wanted"),
     ("Instances.ReportUnwell", "the node of the instance"),

@@ -264,6 +264,10 @@ impl NodeCore {
                 () = declined => {}
                 () = tokio::time::sleep(self.timings.lease() * 2) => {}
             }
+            // If the whole cluster stops, the target can begin an election and never finish it.
+            if self.closing.is_cancelled() && !self.leads() {
+                return Ok(());
+            }
         }
         Err(format!("leadership transfer to node {to} timed out"))
     }

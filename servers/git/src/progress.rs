@@ -157,7 +157,13 @@ fn failed_output(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Optio
     Ok(match steps.find(|step| *step != Step::Failed) {
         Some(Step::Building) => rollout.build.map(|number| format!("--build {number}")),
         Some(Step::Starting | Step::Checking | Step::Switching) => {
-            instances::serving(view, app)?.map(|it| format!("--instance {}", it.last_ordinal))
+            // The previous release of a single-instance app may have started again since.
+            let serving = instances::serving(view, app)?.unwrap_or_default();
+            let all = serving.live.iter().chain(&serving.ended);
+            let own = all.filter(|(release, _)| Some(*release) == rollout.release);
+            own.map(|(_, ordinal)| ordinal)
+                .max()
+                .map(|ordinal| format!("--instance {ordinal}"))
         }
         _ => None,
     })
