@@ -3,8 +3,8 @@
 
 use super::declared::by_shell;
 
-/// Runs `$1`, sends a stop signal to all processes of the container, and waits for them.
-const SUPERVISOR: &str = r#"trap 'kill -TERM -1' TERM
+/// Runs `$1`, turns a stop signal into SIGTERM for all processes of the container, and waits for them.
+const SUPERVISOR: &str = r#"trap 'kill -TERM -1' TERM INT QUIT HUP USR1 USR2
 (trap 'wait; exit' TERM; run=$1; shift; eval "$run") &
 child=$!
 while wait $child; status=$?; kill -0 $child 2>/dev/null; do :; done
@@ -18,7 +18,8 @@ const SHELL_WORDS: &str = "! . : { [[ break case cd continue do done elif else e
 pub(crate) fn until_stopped(text: &str) -> Vec<String> {
     let text = text.trim();
     let last = text.rsplit(['\n', ';', '&', '|']).next().unwrap_or_default();
-    if last.trim_start().starts_with("exec ") {
+    // A command with a trap expects its own shell to get the signals.
+    if last.trim_start().starts_with("exec ") || text.contains("trap ") {
         return by_shell(text);
     }
     match last_program(text) {
@@ -30,7 +31,7 @@ pub(crate) fn until_stopped(text: &str) -> Vec<String> {
 /// Where the last program begins, if the text is only a sequence of simple commands.
 fn last_program(text: &str) -> Option<usize> {
     let plain = without_quoted(text)?.replace("&&", "; ").replace(">&", "> ");
-    if plain.contains(['&', '|', '(', '`', '#', '\n']) || plain.contains("trap ") {
+    if plain.contains(['&', '|', '(', '`', '#', '\n']) {
         return None;
     }
     let mut at = plain.rfind(';').map_or(0, |separator| separator + 1);
@@ -88,6 +89,7 @@ mod tests {
             ),
             ("cd é; serve 'a; b'", "cd é; exec serve 'a; b'"),
             ("cron & exec serve", "cron & exec serve"),
+            ("trap reload USR1; serve", "trap reload USR1; serve"),
         ] {
             assert_eq!(until_stopped(text), by_shell(expected));
         }
