@@ -367,6 +367,7 @@ impl Fixture {
         let tree = self.dir.path().join("tree");
         let program = match self.kind {
             ProgramKind::Tree => Program::Tree {
+                files: BTreeMap::new(),
                 volumes: Default::default(),
                 path: Vec::new(),
                 run,

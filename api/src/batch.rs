@@ -27,11 +27,17 @@ endpoints! {
 
 async fn batch(app: App, call: Call, LargeJson(batch): LargeJson<Batch>) -> Answer {
     let mut command = Command::try_convert_from(batch)?;
-    let is_made = instances::name_replaced(&app, &mut command).await?;
-    if let Command::Batch(commands) = &command {
-        for command in commands {
+    let mut is_made = instances::name_replaced(&app, &mut command).await?;
+    let mut requested = 0;
+    if let Command::Batch(commands) = &mut command {
+        requested = commands.len();
+        let mut secrets = Vec::new();
+        for command in &*commands {
             groups::before_deploy(&app, &call, command).await?;
+            is_made |= groups::is_rollback_of_pushed(&app, command);
+            secrets.extend(groups::restored_secrets(&app, command).await?);
         }
+        commands.extend(secrets);
     }
     let done = if is_made {
         let is_batch = |reply: &Reply| matches!(reply, Reply::Batch(_));
@@ -40,7 +46,7 @@ async fn batch(app: App, call: Call, LargeJson(batch): LargeJson<Batch>) -> Answ
         app.propose(call, command).await?
     };
     let results = match done.reply.clone() {
-        Reply::Batch(replies) => replies.into_iter().map(reply).collect(),
+        Reply::Batch(replies) => replies.into_iter().take(requested).map(reply).collect(),
         other => vec![reply(other)],
     };
     done.answer_with(&Results { results })

@@ -54,7 +54,7 @@ mod tests;
 pub use convert::ConvertFrom;
 pub use log_drains::audit_lines;
 pub use onward_api_client::{backup, client, wire};
-pub use router::{alarm_survey, boot_files, guard_past_documents, router};
+pub use router::{alarm_survey, boot_files, guard_past_documents, manifest_applier, router};
 pub use server::app::{Dependencies, Limits};
 pub use server::app_metrics::AppMetrics;
 pub use server::audit::Auditor;

@@ -15,8 +15,9 @@ use axum::extract::{Request, State};
 use axum::middleware::{self, Next};
 use axum::routing::get;
 use http::{Method, Uri};
-use onward_statemachine::Command;
 use onward_statemachine::alarms::Alarm;
+use onward_statemachine::{Actor, Command};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// The API of one node. To learn the peer's address for the journal, serve it with
@@ -52,6 +53,26 @@ fn local_rules(app: &App, commands: &[Command]) -> Result<(), Problem> {
 /// A function that finds the site's current alarms, for the applier that records them.
 pub fn alarm_survey(dependencies: Dependencies) -> impl Fn() -> onward_node::BoxFuture<'static, Vec<Alarm>> {
     crate::alarms::survey::surveyor(App::new(dependencies, Metrics::default(), RULES))
+}
+
+/// For the applier that deploys the new commits of repositories on other servers.
+pub fn manifest_applier(dependencies: Dependencies) -> Arc<onward_node::ApplyManifest> {
+    use deployments::apps::repository_manifest::apply_upstream;
+    let app = App::new(dependencies, Metrics::default(), RULES);
+    Arc::new(move |name, commit| {
+        let app = app.clone();
+        Box::pin(async move {
+            let (actor, mut applied) = (
+                Actor::new("applier:pushes"),
+                onward_servers_git::Applied::default(),
+            );
+            let result = apply_upstream(&app, &actor, &name, Some(commit.as_str()), &mut applied).await;
+            for message in applied.messages {
+                tracing::info!(app = %name, %commit, "{message}");
+            }
+            result.map(drop).map_err(|problem| problem.0.detail)
+        })
+    })
 }
 
 /// The files below `boot/`, which machines load without credentials: `GET /boot/v1/files/NAME`, whole or in part.
@@ -137,6 +158,7 @@ pub(crate) fn routes() -> Routes {
         deployments::data::stranded::routes,
         deployments::deploys::routes,
         deployments::env_file::routes,
+        deployments::apps::repository_manifest::routes,
         deployments::figures::routes,
         deployments::metrics::routes,
         deployments::jobs::routes,

@@ -31,6 +31,7 @@ mod propose;
 mod read;
 mod secrets;
 pub mod settings;
+mod source_files;
 mod tasks;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
@@ -65,6 +66,7 @@ pub use programs::{Program, Programs};
 pub use propose::{Proposal, ProposeError, Proposer};
 pub use read::{Freshness, Past, PastError, ReadError, Reader, Stamp};
 pub use secrets::{Secrets, Unsealed};
+pub use source_files::{ApplyManifest, SourceFiles, Upstreams};
 pub use tasks::{Task, TaskError, TaskStatus, Tasks};
 pub use trial::tried;
 pub use wal_flush::flush_archives;

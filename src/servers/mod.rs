@@ -317,6 +317,7 @@ impl Bound {
             kubernetes: Some(apps.kubernetes()),
             agents,
             repositories: Some(repositories),
+            upstreams: Some(apps.upstreams()),
             https: Some(https),
             controllers: Some(controllers),
             disk_keys: Some(DiskKeys(context())),
@@ -341,6 +342,8 @@ impl Bound {
             shutdown: node.stop.clone(),
         };
         node.start_alarms(api.clone());
+        apps.manifest_applier
+            .get_or_init(|| onward_api::manifest_applier(api.clone()));
         let open = http::open::router(&node.context.for_clients(), &api, node.config.clone(), queries);
         let https = self.https.map(|tls| Https {
             tls,

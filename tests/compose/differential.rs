@@ -23,10 +23,17 @@ exit 1
 "#;
 const REPORT: &str = "cd /log && grep . s* && stat -c '%n %u:%g %a' s* /www/*";
 const SERVICES: usize = 3;
+/// The observer's port, which is not one that Onward takes for HTTP.
+const PORT: u16 = 2525;
+const DOCKER_ADDRESS: &str = "127.0.0.2";
 
 /// The first service is a worker, and the others are workers or jobs.
-fn generate(random: &mut ChaCha8Rng) -> Value {
-    let observer = json!({"image": "base", "command": "sleep 3600", "stop_signal": "SIGKILL", "volumes": ["log:/log", "www:/www"]});
+fn generate(random: &mut ChaCha8Rng, port: u16) -> Value {
+    let (command, published) = (
+        format!("httpd -f -p {PORT} -h /www"),
+        format!("${{ADDRESS:-}}{port}:{PORT}"),
+    );
+    let observer = json!({"image": "base", "command": command, "ports": [published], "stop_signal": "SIGKILL", "volumes": ["log:/log", "www:/www"]});
     let mut project = json!({"services": {"observer": observer}, "volumes": {"log": {}, "www": {}}});
     for number in 0..SERVICES {
         let name = format!("s{number}");
@@ -62,6 +69,8 @@ struct Pair<'a> {
     /// Runs `docker compose` in the project's directory, and returns its output.
     compose: &'a dyn Fn(&Project<'_>, &[&str]) -> String,
     name: String,
+    /// Where the observer's port is published.
+    port: u16,
     /// The lines that the services have written by now.
     lines: usize,
 }
@@ -84,6 +93,23 @@ impl Pair<'_> {
                 .cluster
                 .ok(&["exec", &observer, "--", "sh", "-c", &script]),
         ]
+    }
+
+    /// Each side publishes the port at its own loopback address.
+    fn compare_ports(&self) {
+        let [docker, onward] = [DOCKER_ADDRESS, "127.0.0.1"].map(|address| {
+            let url = format!("http://{address}:{}/", self.port);
+            let mut page = String::new();
+            eventually(&format!("{url} responds"), || {
+                let response = self.project.cluster.http.get(&url).send();
+                page = response.and_then(|it| it.text()).unwrap_or_default();
+                !page.is_empty()
+            });
+            page
+        });
+        assert_eq!(onward, docker);
+        let [docker, onward] = self.observe(&format!("wget -qO- http://observer:{PORT}/"));
+        assert_eq!((onward.as_str(), docker.as_str()), ("it serves", "it serves"));
     }
 
     fn compare(&mut self, step: &str, new_lines: usize) {
@@ -117,11 +143,13 @@ fn services_start_stop_and_own_their_files_as_with_docker_compose() {
         command
             .args(arguments)
             .current_dir(&project.directory)
+            .env("ADDRESS", format!("{DOCKER_ADDRESS}:"))
             .env("DOCKER_HOST", engine.host());
         said(&run(&mut command, ""))
     };
     for seed in 1..=3 {
-        let mut file = generate(&mut ChaCha8Rng::seed_from_u64(seed));
+        let [port] = crate::support::free_ports().map(|address| address.port());
+        let mut file = generate(&mut ChaCha8Rng::seed_from_u64(seed), port);
         let name = format!("seed{seed}");
         file["name"] = json!(name);
         eprintln!("{file}");
@@ -133,15 +161,17 @@ fn services_start_stop_and_own_their_files_as_with_docker_compose() {
             project: Project::new(&cluster, &[("compose.yaml", &file.to_string())]),
             compose: &compose,
             name,
+            port,
             lines: 0,
         };
         pair.both("up", "--detach", "");
         pair.compare("up", SERVICES);
+        pair.compare_ports();
 
         file["services"]["s0"]["environment"]["VERSION"] = json!("2");
         pair.project.write("compose.yaml", &file.to_string());
         // Without a service's name, Compose would also repeat the jobs.
-        pair.both("up", "--detach s0", "");
+        pair.both("up", "--detach s0", "s0");
         pair.compare("a change", 2);
 
         pair.observe("touch /log/s0.crash");
@@ -150,6 +180,10 @@ fn services_start_stop_and_own_their_files_as_with_docker_compose() {
         pair.both("down", "", "--yes");
         pair.both("up", "--detach", "");
         pair.compare("down and up", 2 * SERVICES - jobs);
+        pair.both("down --volumes", "", "--yes");
+        pair.both("up", "--detach", "");
+        pair.lines = 0;
+        pair.compare("down with the volumes, and up", SERVICES);
         pair.both("down", "", "--yes");
     }
 }

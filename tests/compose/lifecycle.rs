@@ -6,7 +6,7 @@ use crate::support::command::said;
 use crate::support::engine::Engine;
 use crate::support::{Cluster, eventually};
 
-fn start() -> (Engine, Cluster) {
+pub(super) fn start() -> (Engine, Cluster) {
     let engine = Engine::start();
     engine.make_debian_base("base", &[], &["WORKDIR /app"]);
     let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
@@ -108,6 +108,22 @@ fn the_variables_of_a_pushed_project_reach_its_services() {
     assert_eq!(variables(), "three three\n");
 }
 
+#[test]
+#[ignore = "deploys a project three times"]
+fn a_rollback_of_a_pushed_project_restores_its_password() {
+    let engine = Engine::start();
+    engine.make_debian_base("base", &[], &[]);
+    let cluster = Cluster::start_with_keys_and(1, &[("DOCKER_HOST", &engine.host())]);
+    let file = "services: {web: {image: base, command: sleep 3600, stop_signal: SIGKILL, environment: {DB_PASSWORD: '${DB_PASSWORD}'}}}";
+    let project = Project::new(&cluster, &[("compose.yaml", file), (".env", "DB_PASSWORD=first")]);
+    let password = || project.ok("exec shop-web -- env");
+    said(&project.push("shop"));
+    project.ok("env set shop DB_PASSWORD=second");
+    assert!(password().contains("DB_PASSWORD=second\n"));
+    project.ok("rollback shop");
+    assert!(password().contains("DB_PASSWORD=first\n"));
+}
+
 const MANIFEST: &str = r"
 kind: app
 name: site
@@ -115,6 +131,7 @@ spec:
   run: cd /app && sh worker simple
   before: echo generated >schema
   volumes: {plugins: plugins}
+  files: {conf/title: {text: mounted}}
   processes: {piped: {run: sh worker piped | cat}}
 ";
 const WORKER: &str = r#"trap 'sleep 1; echo $1 >>/data/stopped; exit' TERM
@@ -140,6 +157,7 @@ fn commands_get_the_stop_signal_and_no_file_vanishes_unnoticed() {
     };
     let output = push();
     assert!(output.contains("the release command wrote to schema"), "{output}");
+    assert_eq!(page(&cluster, "site", "conf/title"), "mounted");
 
     cluster.ok(&[
         "exec",

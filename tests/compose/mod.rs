@@ -3,6 +3,7 @@
 mod differential;
 mod lifecycle;
 mod stacks;
+mod volumes;
 
 use crate::running::json;
 use crate::support::command::{run, said, words};

@@ -5,6 +5,7 @@ mod detection;
 mod files;
 mod hooks;
 mod limits;
+mod manifests;
 mod php;
 mod previews;
 mod reports;

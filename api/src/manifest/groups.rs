@@ -230,6 +230,7 @@ fn deployed(view: &dyn View, group: &Name, stored: &apps::Spec) -> Result<Deploy
     let mut services = services.filter_map(|(_, row)| row.spec.service);
     Ok(Deployed {
         has_former_lifecycle: services.any(|it| it.lifecycle.restart.is_none()),
+        services: stored.services.clone(),
         volume_names: stored.volume_names.clone(),
         is_on_former_release: system::gate(view)?.feature_level < data::SAFEGUARDS_FEATURE_LEVEL,
     })
@@ -279,6 +280,49 @@ pub(crate) async fn set_and_deploy(
     app.propose(without_id(&call), set).await?;
     before_deploy(app, &call, &deploy).await?;
     app.propose_together(call, vec![deploy]).await
+}
+
+/// Proposes a command. If that rolls back a pushed project, the same revision restores the project's passwords.
+pub(crate) async fn propose_with_secrets(app: &App, call: Call, command: Command) -> Result<Done, Problem> {
+    let mut commands = restored_secrets(app, &command).await?;
+    // A retry may find nothing left to restore, and must still be recognized as the same request.
+    if !is_rollback_of_pushed(app, &command) {
+        return app.propose(call, command).await;
+    }
+    commands.push(command);
+    app.propose_together(call, commands).await
+}
+
+pub(crate) fn is_rollback_of_pushed(app: &App, command: &Command) -> bool {
+    matches!(command, Command::Instances(instances::Command::Rollback { app: group, .. }) if is_pushed(app, group))
+}
+
+/// The services of a pushed project get its passwords from secrets, which are not part of a release. These commands return them to
+/// what the commit and the variables of a rollback's target yield.
+pub(crate) async fn restored_secrets(app: &App, command: &Command) -> Result<Vec<Command>, Problem> {
+    let Command::Instances(instances::Command::Rollback { app: group, .. }) = command else {
+        return Ok(Vec::new());
+    };
+    if !is_pushed(app, group) {
+        return Ok(Vec::new());
+    }
+    let target = app.read(Fresh::default(), |view| {
+        let (then, outcome) = tried(view, command.clone())?;
+        let last = instances::rollouts(&then, group, None, 1)?.items.pop();
+        let number = last
+            .and_then(|(_, it)| it.release)
+            .filter(|_| matches!(outcome, Outcome::Accepted { .. }));
+        number.map_or(Ok(None), |number| releases::get(view, group, number))
+    });
+    let Some(release) = target.await?.value else {
+        return Ok(Vec::new());
+    };
+    let checkout = app.git.check_out(group, &release.commit).await?;
+    let project = translate(app, (group, &release.spec), checkout.path().join("tree")).await;
+    let project = project.map_err(|why| Invalid::new("compose", why))?;
+    Ok(prepare(app, &mut [project.apps, project.secrets].concat())
+        .await?
+        .commands)
 }
 
 /// For a command that precedes the one that a request's ID stands for.
@@ -339,13 +383,12 @@ fn is_pushed(app: &App, group: &Name) -> bool {
     spec.is_some_and(|it| it.is_group() && it.detect && it.source.pushed_to().as_ref() == Some(group))
 }
 
-/// Declares the services of a pushed Compose project, and returns its warnings. The group's variables are the project's.
-pub(crate) async fn declare_pushed(
+/// Translates a pushed Compose project. The group's variables are the project's.
+async fn translate(
     app: &App,
-    call: Call,
     (group, stored): (&Name, &apps::Spec),
     checkout: PathBuf,
-) -> Result<Vec<String>, String> {
+) -> Result<onward_compose::Project, String> {
     let team = app.dependencies.reader.read(|view| teams::team_of(view, group));
     let directory = PathBuf::from(stored.directory.clone().unwrap_or_default());
     let mut options = onward_compose::Options {
@@ -371,10 +414,19 @@ pub(crate) async fn declare_pushed(
         };
     }
     let converted = tokio::task::spawn_blocking(move || onward_compose::convert(&options)).await;
-    let mut project = converted
+    converted
         .map_err(|error| error.to_string())?
-        .map_err(|errors| errors.to_string())?;
+        .map_err(|errors| errors.to_string())
+}
 
+/// Declares the services of a pushed Compose project, and returns its warnings.
+pub(crate) async fn declare_pushed(
+    app: &App,
+    call: Call,
+    (group, stored): (&Name, &apps::Spec),
+    checkout: PathBuf,
+) -> Result<Vec<String>, String> {
+    let mut project = translate(app, (group, stored), checkout).await?;
     let mut spec = json!(Spec {
         previews: None,
         ..Spec::convert_from(stored.clone())

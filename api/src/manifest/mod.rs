@@ -5,7 +5,7 @@
 
 pub(crate) mod groups;
 pub(crate) mod routes;
-mod secrets;
+pub(crate) mod secrets;
 
 use crate::kinds::{Comparison, Desired, access_key, commands, json, wanted};
 use crate::machines::ipam::manifest;

@@ -66,6 +66,15 @@ impl Generate {
     }
 }
 
+pub(crate) fn random_hex(length: u8) -> String {
+    let format = Format::Hex;
+    Generate { format, length }
+        .value()
+        .into_iter()
+        .map(char::from)
+        .collect()
+}
+
 /// What the secrets of a manifest add to its plan.
 #[derive(Default)]
 pub(super) struct Secrets {

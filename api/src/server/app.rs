@@ -94,6 +94,7 @@ pub struct Dependencies {
     pub auditor: Option<Arc<super::audit::Auditor>>,
     /// The objects of the repositories that the cluster keeps.
     pub repositories: Option<Arc<Repositories>>,
+    pub upstreams: Option<Arc<dyn onward_node::Upstreams>>,
     /// The certificates for HTTPS, with the keys that seal them.
     pub https: Option<Arc<SiteCertificates>>,
     /// The content of files, on a node that keeps any.
@@ -166,6 +167,7 @@ impl Dependencies {
             census: SharedCensus::default(),
             auditor: None,
             repositories: None,
+            upstreams: None,
             https: None,
             files: None,
             tasks: None,

@@ -135,6 +135,9 @@ fn resolve_spec(view: &AuthorizedView<'_>, app: &Name, spec: &mut Value) -> Resu
     if let Some(group) = spec.pointer_mut("/service/group") {
         resolve(group, "", Owned::App)?;
     }
+    for name in members(spec, "files").filter_map(|file| file.get_mut("secret")) {
+        resolve(name, "", Owned::Secret)?;
+    }
     if let Some(container) = spec.get_mut("container") {
         members(container, "placeholders").try_for_each(|name| resolve(name, "", Owned::Secret))?;
         for mount in members(container, "mounts") {

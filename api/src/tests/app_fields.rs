@@ -56,6 +56,20 @@ fn changes() -> Vec<(&'static str, &'static str, Value, Value)> {
             json!(["curl"]),
             json!({"detect": true}),
         ),
+        (
+            "runtime",
+            "build",
+            json!({"python": "3.12"}),
+            json!({"detect": true}),
+        ),
+        ("install", "build", json!("make deps"), json!({"detect": true})),
+        (
+            "files",
+            "release",
+            json!({"conf/db.ini": {"secret": "db"}}),
+            none(),
+        ),
+        ("apply_manifest", "nothing", json!(false), none()),
         ("target", "build", json!("app"), container()),
         (
             "container",

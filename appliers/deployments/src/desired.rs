@@ -89,6 +89,7 @@ impl Nodes {
         let is_outdated = |node| self.agents.get(&node).is_some_and(Agent::is_outdated);
         // Such an agent deletes the files that a new volume should get, wherever the next replica starts.
         (app.needs_current_agent && is_outdated(node))
+            || (app.needs_level_13_agent && self.agents.get(&node).is_some_and(Agent::predates_level_13))
             || (app.adds_volume && app.serving.active.iter().any(|it| is_outdated(it.node)))
     }
 

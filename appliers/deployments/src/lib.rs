@@ -138,6 +138,7 @@ pub struct Deployments {
     keys: Option<KeyRing>,
     hosted: HostedRunners,
     publisher: Publisher,
+    pub manifest_applier: pushes::ManifestApplier,
 }
 
 impl Deployments {
@@ -189,6 +190,7 @@ impl Deployments {
             hosted: network.hosted,
             config: Live::new(config.clone()),
             peers: network.peers,
+            manifest_applier: Arc::default(),
         };
         deployments.configure(config)?;
         Ok(deployments)
@@ -246,6 +248,13 @@ impl Deployments {
         self.control_plane.databases.clone()
     }
 
+    pub fn upstreams(&self) -> Arc<dyn onward_node::Upstreams> {
+        Arc::new(pushes::Repositories {
+            git: Arc::clone(&self.host.git),
+            reader: Arc::clone(&self.control_plane.context.reader),
+        })
+    }
+
     pub fn images(&self) -> Arc<dyn onward_node::ImagePublisher> {
         Arc::new(self.publisher.clone())
     }
@@ -299,11 +308,12 @@ impl Deployments {
             config: self.control_plane.config.clone(),
             keys: self.keys.clone(),
         });
-        let pushes = Pushes::new(
+        let mut pushes = Pushes::new(
             Arc::clone(&self.host.git),
             Arc::clone(&context.reader),
             Arc::clone(&context.proposer),
         );
+        pushes.manifest_applier = Arc::clone(&self.manifest_applier);
         let sizes = store::Sizes {
             store: Arc::clone(&self.control_plane.databases),
             apps: self.host.apps(),

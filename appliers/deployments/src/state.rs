@@ -36,6 +36,8 @@ pub(crate) struct App {
     pub(crate) requirements: Requirements,
     /// Whether an [outdated](agents::Agent::is_outdated) agent must not build or run it.
     pub(crate) needs_current_agent: bool,
+    /// The same for an agent of 0.3.0.
+    pub(crate) needs_level_13_agent: bool,
     /// Whether a deploy adds a volume, which must get the files that the running containers have at its path.
     pub(crate) adds_volume: bool,
     pub(crate) is_contained: bool,
@@ -419,6 +421,7 @@ fn read_agent_needs(view: &dyn View, name: &Name, next: &apps::Spec, app: &mut A
     };
     let started = released.as_ref().unwrap_or(next);
     app.needs_current_agent = started.needs_current_agent() || crate::addons::archives(started);
+    app.needs_level_13_agent = started.needs_level_13_agent();
     // An outdated agent cannot find the primary of a replicated database.
     let own = addons::of_app(view, name)?.into_iter().map(|(id, _)| id);
     for id in own.chain(addons::shared_with(view, name)?.into_iter().map(|(id, _)| id)) {

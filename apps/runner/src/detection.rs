@@ -10,9 +10,7 @@ use onward_runner_detect::{
     unused_deployment_files,
 };
 use onward_runner_drivers::{ProgramKind, Registry};
-use onward_statemachine::deployments::apps::{
-    ContainerOptions, DIRECTORY, Detection, Site, Source, SourceId, Spec,
-};
+use onward_statemachine::deployments::apps::{DIRECTORY, Detection, Site, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{Install, Plan, Runtime};
 use onward_statemachine::deployments::releases::Release;
 use std::path::Path;
@@ -87,7 +85,8 @@ impl Detector {
             return Ok(with_dockerfile(spec, &source, Detection::default()));
         }
         let has_containers = self.drivers.can_run(ProgramKind::Image);
-        let allows_dockerfile = spec.build.is_none() && spec.site.is_none() && !spec.is_contained();
+        let declares_build = spec.build.is_some() || spec.install.is_some() || !spec.runtime.is_empty();
+        let allows_dockerfile = !declares_build && spec.site.is_none() && !spec.is_contained();
         let has_dockerfile = allows_dockerfile && source.exists(DOCKERFILE);
         if has_dockerfile && has_containers {
             let detection = Detection {
@@ -103,6 +102,10 @@ impl Detector {
             detect(&source)
         };
         let mut found = found.map_err(Failure::permanent)?;
+        found.require(&spec.runtime);
+        if let Some(command) = &spec.install {
+            found.install_with(command);
+        }
         let builder = self.artifacts.settings.get().builds.buildpacks_builder.clone();
         if let Some(builder) = builder
             && has_containers
@@ -123,6 +126,9 @@ impl Detector {
                 .push("the Dockerfile is not used, because this node has no container runtime".to_owned());
         }
         let runtimes = match self.runtimes(spec, &found, previous, &mut warnings).await {
+            Err(BuildError::Runtime(missing)) if !spec.runtime.is_empty() || spec.install.is_some() => {
+                return Err(Failure::permanent(missing));
+            }
             Err(BuildError::Runtime(missing)) => {
                 found = without_optional_languages(&source, &found)
                     .ok_or_else(|| Failure::permanent(&missing))?;
@@ -150,7 +156,7 @@ impl Detector {
         let requires_container = !self.drivers.can_run(ProgramKind::Tree)
             || !spec.system_packages.is_empty()
             || container.volumes.values().any(|path| path.starts_with('/'))
-            || *container.options != ContainerOptions::default()
+            || container.options.require_container()
             || container.cpu_milli.or(container.port.map(u32::from)).is_some();
         let ran_on_node = previous.is_some_and(|plan| plan.image.is_none());
         let previous = previous.map_or(&[][..], |plan| &plan.runtimes);
@@ -276,11 +282,13 @@ fn has_same_recipe(a: &Spec, b: &Spec) -> bool {
         && a.run == b.run
         && a.site == b.site
         && a.directory == b.directory
+        && a.runtime == b.runtime
+        && a.install == b.install
         && a.system_packages == b.system_packages
         && a.container.dockerfile == b.container.dockerfile
         && a.container.base_image == b.container.base_image
         && a.container.volumes == b.container.volumes
-        && a.container.options == b.container.options
+        && a.container.options.require_container() == b.container.options.require_container()
         && a.lineage.rebuilt == b.lineage.rebuilt
 }
 

@@ -4,6 +4,7 @@
 
 use crate::failure::Failure;
 use crate::sources::{Code, Sources};
+use onward_node::Unsealed;
 use onward_runner_builds::BuildError;
 use onward_runner_git::Locks;
 use onward_runner_host::data::{Seed, Store};
@@ -22,7 +23,7 @@ pub(crate) const DIRECTORY: &str = "mounts";
 
 /// The values of the secrets in an app's container options.
 pub(crate) struct Secrets<'a> {
-    pub(crate) values: BTreeMap<String, onward_node::Unsealed>,
+    pub(crate) values: BTreeMap<String, Unsealed>,
     pub(crate) placeholders: &'a BTreeMap<String, String>,
 }
 
@@ -30,6 +31,23 @@ impl Secrets<'_> {
     fn value(&self, name: &str) -> Result<&[u8], Failure> {
         let value = self.values.get(name).map(|value| value.0.as_slice());
         value.ok_or_else(|| Failure::transient(format!("secret `{name}` not found")))
+    }
+
+    /// The content of the app's `files`, by their path.
+    pub(crate) fn files(
+        &self,
+        options: &apps::ContainerOptions,
+    ) -> Result<BTreeMap<String, Unsealed>, Failure> {
+        let mut files = BTreeMap::new();
+        for (path, mount) in options.files() {
+            let content = match &mount.content {
+                Some(Content::Secret(name)) => self.value(name)?,
+                Some(Content::Text(text)) => text.as_bytes(),
+                Some(Content::Source { .. }) | None => continue,
+            };
+            files.insert(path.clone(), Unsealed(content.to_vec()));
+        }
+        Ok(files)
     }
 
     pub(crate) fn fill_in(&self, text: &mut String) -> Result<(), Failure> {

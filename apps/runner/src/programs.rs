@@ -121,6 +121,7 @@ impl Programs {
                 tree,
                 path: self.artifacts.run_path(spec.plan()).await?,
                 volumes: spec.container.volumes.clone(),
+                files: BTreeMap::new(),
                 address,
             },
             (None, Artifact::Image(id)) => Program::Image(Contained {
@@ -169,7 +170,7 @@ impl Programs {
         })
     }
 
-    /// Fills in the placeholders of a container that is about to start, and provides its mounted files.
+    /// Fills in the placeholders of a program that is about to start, and provides its files.
     pub(crate) async fn set_up(
         &self,
         (app, release): (&Name, deployments::releases::Number),
@@ -177,6 +178,12 @@ impl Programs {
         program: &mut Program,
         env: &mut BTreeMap<String, String>,
     ) -> Result<(), Failure> {
+        if let Program::Tree { files, .. } = program {
+            let secrets = self
+                .container_secrets(app, spec, format!("app/{app}/{release}"))
+                .await?;
+            *files = secrets.files(&spec.container.options)?;
+        }
         let Program::Image(Contained { container, setup, .. }) = program else {
             return Ok(());
         };

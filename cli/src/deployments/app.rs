@@ -108,6 +108,9 @@ commands! {
         /// List the copies of an app's data, switch to one, or delete one
         #[command(subcommand, after_help = examples!["app data list shop", "app data use shop 3f9c21d7"])]
         Data(super::data::Command) => super::data::run,
+        /// List an app's volumes, empty one, or fill one with local files
+        #[command(subcommand, after_help = examples!["app volume list shop", "app volume fill shop uploads --from ./uploads"])]
+        Volume(super::volumes::Command) => super::volumes::run,
         /// Move an app and its data to another node
         #[command(after_help = examples!["app move shop 3"])]
         Move(backups::Move) => backups::move_to,

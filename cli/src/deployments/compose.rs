@@ -8,7 +8,7 @@ use crate::shell::{Cell, Failure, Result, Session, Table, commands, count, examp
 use clap::Args;
 use onward_api_client::wire::latest::apps::{App, AppName};
 use onward_api_client::wire::manifest::{Action, GroupPlan, Manifest};
-use onward_api_client::wire::rollouts::Queued;
+use onward_api_client::wire::rollouts::{AppDeploy, Queued};
 use onward_api_client::wire::{self, Batch, Stamped};
 use onward_compose::{Archive, Deployed, Options, Project};
 use serde::{Deserialize, Serialize};
@@ -23,10 +23,13 @@ commands! {
     /// Commands on Compose projects.
     Command by run {
         /// Deploy a Compose project as a group of apps; unchanged services keep running
-        #[command(after_help = examples!["compose up", "compose up --dry-run", "compose up -f compose.yaml -f compose.prod.yaml -p shop"])]
+        #[command(after_help = examples!["compose up", "compose up --dry-run", "compose up web", "compose up -f compose.yaml -f compose.prod.yaml -p shop"])]
         Up(Up) => up,
+        /// Pull the images of a project's services again, and restart the services with them
+        #[command(after_help = examples!["compose pull", "compose pull db --yes"])]
+        Pull(Pull) => pull,
         /// Remove the services of a project, and keep its data, backups and secrets
-        #[command(after_help = examples!["compose down", "compose down -p shop --yes"])]
+        #[command(after_help = examples!["compose down", "compose down -p shop --yes", "compose down --volumes"])]
         Down(Down) => down,
         /// List the services of a project, with their states and URLs
         #[command(after_help = examples!["compose ps", "compose ps -p shop"])]
@@ -67,6 +70,9 @@ pub struct Files {
 /// Arguments of `compose up`.
 #[derive(Debug, Args)]
 pub struct Up {
+    /// Change only these services, and those that they depend on [default: all]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
     #[command(flatten)]
     files: Files,
     /// Show what would change without deploying it
@@ -75,6 +81,24 @@ pub struct Up {
     /// Accepted for compatibility with `docker compose up -d`
     #[arg(short, long, hide = true)]
     detach: bool,
+    /// Accepted for compatibility; changed services are always built
+    #[arg(long, hide = true)]
+    build: bool,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+/// Arguments of `compose pull`.
+#[derive(Debug, Args)]
+pub struct Pull {
+    /// The services [default: all that have an image]
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    #[command(flatten)]
+    files: Files,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    yes: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -84,6 +108,9 @@ pub struct Up {
 pub struct Down {
     #[command(flatten)]
     files: Files,
+    /// Also empty all volumes; `onward app restore PROJECT --undo` brings the data back
+    #[arg(short = 'v', long)]
+    volumes: bool,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     yes: bool,
@@ -172,12 +199,14 @@ async fn deployed(session: &Session<'_>, name: &str) -> Result<Deployed> {
         found => found?.value,
     };
     let services = services(session, &group).await?.into_iter();
-    let mut services = services
+    let services = services
         .filter(|it| !it.deleting)
         .filter_map(|it| it.spec.service);
+    let mut services = Vec::from_iter(services);
+    services.retain(|it| group.spec.services.contains(&it.name));
     Ok(Deployed {
-        has_former_lifecycle: services
-            .any(|it| it.restart.is_none() && group.spec.services.contains(&it.name)),
+        has_former_lifecycle: services.iter().any(|it| it.restart.is_none()),
+        services: services.into_iter().map(|it| it.name).collect(),
         volume_names: group.spec.volume_names,
         is_on_former_release: false,
     })
@@ -198,6 +227,64 @@ async fn ps(session: &mut Session<'_>, files: Files) -> Result {
     session.output.show(&json!({"items": services}), |_| table)
 }
 
+fn unknown_service(group: &App, service: &str) -> Failure {
+    let known = Vec::from_iter(group.spec.services.iter().map(String::as_str)).join(", ");
+    Failure::Refused(format!(
+        "project `{}` has no service `{service}`; it has {known}",
+        group.name
+    ))
+}
+
+async fn pull(session: &mut Session<'_>, arguments: Pull) -> Result {
+    let group = arguments.files.group(session).await?;
+    let named = &arguments.services;
+    if let Some(unknown) = named.iter().find(|it| !group.spec.services.contains(*it)) {
+        return Err(unknown_service(&group, unknown));
+    }
+    let mut apps = services(session, &group).await?;
+    apps.retain(|app| {
+        app.running
+            && app.spec.image.is_some()
+            && (named.is_empty() || named.iter().any(|it| it == service_name(app)))
+    });
+    if apps.is_empty() {
+        return Err(Failure::Refused(
+            "nothing to pull: these services are stopped, or are built from source; run `onward compose up`"
+                .to_owned(),
+        ));
+    }
+    let names = Vec::from_iter(apps.iter().map(service_name)).join(", ");
+    session.output.confirm(
+        &format!("restart {names} with the latest image of each tag"),
+        arguments.yes,
+    )?;
+    // In one revision, the services keep their order, and one rollback of the project undoes the pull.
+    let deploy = |app: &App| {
+        wire::Command::AppDeploy(AppDeploy {
+            app: app.name.clone(),
+            reference: None,
+        })
+    };
+    let done = session
+        .client
+        .batch(&Batch {
+            commands: apps.iter().map(deploy).collect(),
+        })
+        .await?;
+    for (app, result) in apps.iter().zip(&done.value.results) {
+        let rollout = result["rollout"].as_u64();
+        let rollout =
+            rollout.ok_or_else(|| Failure::Refused("the server did not report a rollout".to_owned()))?;
+        let queued = Stamped {
+            value: Queued { rollout },
+            revision: done.revision,
+            age_ms: None,
+        };
+        follow(session, &app.name, queued, &arguments.wait).await?;
+    }
+    Ok(())
+}
+
 async fn show_logs(
     session: &mut Session<'_>,
     Logs {
@@ -216,20 +303,22 @@ async fn show_logs(
     };
     let mut all = services(session, &group).await?.into_iter();
     let Some(app) = all.find(|it| service_name(it) == service) else {
-        let known = Vec::from_iter(group.spec.services).join(", ");
-        return Err(Failure::Refused(format!(
-            "project `{}` has no service `{service}`; it has {known}",
-            group.name
-        )));
+        return Err(unknown_service(&group, &service));
     };
     logs::run_for(session, app.name, options).await
 }
 
 /// Translates a project for this cluster, and plans its deploy.
-async fn plan(session: &Session<'_>, files: &Files) -> Result<(Project, Manifest, Stamped<GroupPlan>)> {
+async fn plan(
+    session: &Session<'_>,
+    Up { files, services, .. }: &Up,
+) -> Result<(Project, Manifest, Stamped<GroupPlan>)> {
     let mut deployed = deployed(session, &files.project_name()?).await?;
     loop {
-        let project = files.read_for(deployed.clone())?;
+        let mut project = files.read_for(deployed.clone())?;
+        if !services.is_empty() {
+            project.select(services, &deployed).map_err(Failure::usage)?;
+        }
         let manifest = Manifest {
             objects: [&project.apps[..], &project.secrets].concat(),
             expect_revision: None,
@@ -237,17 +326,12 @@ async fn plan(session: &Session<'_>, files: &Files) -> Result<(Project, Manifest
         let planned = session.client.group_plan(&manifest).await;
         // A server of 0.3.0 does not know the newer fields, and an upgraded one refuses them below feature level 13.
         let is_refused = planned.as_ref().is_ok_and(|it| it.value.plan.refused.is_some()) || planned.is_err();
-        if is_refused && !deployed.is_on_former_release && is_below_level_13(session).await {
+        if is_refused && !deployed.is_on_former_release && super::is_below_level_13(session).await {
             deployed.is_on_former_release = true;
             continue;
         }
         return Ok((project, manifest, planned?));
     }
-}
-
-async fn is_below_level_13(session: &Session<'_>) -> bool {
-    let status = session.client.cluster().await;
-    status.is_ok_and(|it| it.value.feature_level < 13)
 }
 
 pub(crate) async fn upload(session: &mut Session<'_>, archives: &[Archive]) -> Result {
@@ -297,7 +381,7 @@ fn describe(planned: &GroupPlan, group: &str, color: bool) -> String {
 }
 
 async fn up(session: &mut Session<'_>, arguments: Up) -> Result {
-    let (project, mut manifest, planned) = plan(session, &arguments.files).await?;
+    let (project, mut manifest, planned) = plan(session, &arguments).await?;
     warn(session, &project);
     if let Some(problem) = &planned.value.plan.refused {
         return Err(Failure::Refused(without_batch(&problem.detail).to_owned()));
@@ -336,12 +420,15 @@ async fn up(session: &mut Session<'_>, arguments: Up) -> Result {
     result
 }
 
-async fn down(session: &mut Session<'_>, Down { files, yes }: Down) -> Result {
+async fn down(session: &mut Session<'_>, Down { files, volumes, yes }: Down) -> Result {
     let group = files.group(session).await?;
     let name = group.name.clone();
     let services = count(group.children.len() as u64, "service");
+    let data = if volumes { ", and empty all volumes" } else { "" };
     session.output.confirm(
-        &format!("remove {services} of {name}, with their releases and what `onward app set` added to them"),
+        &format!(
+            "remove {services} of {name}, with their releases and what `onward app set` added to them{data}"
+        ),
         yes,
     )?;
     let named = |name| AppName {
@@ -365,6 +452,15 @@ async fn down(session: &mut Session<'_>, Down { files, yes }: Down) -> Result {
             )));
         }
         tokio::time::sleep(Duration::from_millis(200)).await;
+    }
+    if volumes && group.data.is_some() {
+        super::volumes::empty_all(session, &name).await?;
+        return session.output.done(&done, |_| {
+            format!(
+                "{name}: removed {services} and emptied the volumes; the data stays on its node as a copy. Return to it with \
+                 `onward app restore {name} --undo`, or delete it with `onward app data delete`"
+            )
+        });
     }
     session.output.done(&done, |_| {
         format!("{name}: removed {services}; app `{name}` keeps their data and backups for the next deploy")

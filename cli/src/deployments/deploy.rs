@@ -4,7 +4,7 @@ use super::declare::differences;
 use super::follow::{Wait, follow, serving};
 use super::reason::{brief, failures_view};
 use super::tables::{named, short};
-use super::{create, upload};
+use super::{create, source_manifest, upload};
 use crate::shell::{Cell, Details, Failure, Result, Session, Table, Tone, age, commands, exact, examples};
 use clap::Args;
 use onward_api_client::client::{Consistency, Paging};
@@ -141,12 +141,17 @@ async fn deploy_one(session: &mut Session<'_>, app: &str, from: Option<&Path>, a
         let nothing = || Failure::Refused(format!("cannot resume: app `{app}` has no rollout in progress"));
         return follow(session, app, rollout.ok_or_else(nothing)?, &arguments.wait).await;
     }
-    let reference = match (from, arguments.reference.clone()) {
+    let mut reference = match (from, arguments.reference.clone()) {
         (Some(folder), None) => Some(upload::upload(session, app, folder).await?),
         (Some(_), Some(_)) => return Err(Failure::usage("--ref cannot be used when deploying a directory")),
         (None, reference) => reference,
     };
     let is_named = reference.is_some();
+    if from.is_none() {
+        reference = source_manifest::apply_upstream(session, app, reference.clone())
+            .await?
+            .or(reference);
+    }
     let queued = if arguments.rebuild {
         let mut new = NewRelease::default();
         if arguments.first {

@@ -28,16 +28,18 @@ pub(crate) mod proxy;
 mod reason;
 mod replica;
 mod single_file;
+mod source_manifest;
 mod tables;
 mod tasks;
 pub(crate) mod top;
 pub(crate) mod trash;
 mod upload;
+mod volumes;
 
 pub(crate) use declare::without_repeated_source;
 pub(crate) use follow::{Wait, deploy_all};
 
-use crate::shell::Result;
+use crate::shell::{Result, Session};
 use futures::{StreamExt, TryStreamExt, stream};
 
 /// The rows that `read` returns for each app, in order. Several apps are read concurrently.
@@ -50,4 +52,9 @@ pub(crate) async fn for_each_app<A, R>(
         .buffered(16)
         .try_concat()
         .await
+}
+
+async fn is_below_level_13(session: &Session<'_>) -> bool {
+    let status = session.client.cluster().await;
+    status.is_ok_and(|it| it.value.feature_level < 13)
 }

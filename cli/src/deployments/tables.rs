@@ -238,7 +238,7 @@ fn scheduling(app: &App) -> [(&'static str, String); 5] {
 }
 
 /// The rarely used settings of an app; empty where unset.
-fn special(spec: &Spec) -> [(&'static str, String); 19] {
+fn special(spec: &Spec) -> [(&'static str, String); 23] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),
@@ -269,6 +269,13 @@ fn special(spec: &Spec) -> [(&'static str, String); 19] {
     [
         ("detect", if spec.detect { "true" } else { "" }.to_owned()),
         ("directory", text(&spec.directory)),
+        (
+            "apply manifest",
+            spec.apply_manifest.map(|it| it.to_string()).unwrap_or_default(),
+        ),
+        ("runtime", joined(&spec.runtime)),
+        ("install", text(&spec.install)),
+        ("files", list(&spec.files.keys().cloned().collect())),
         ("system packages", list(&spec.system_packages)),
         ("needs", list(&spec.needs)),
         ("secrets", joined(&spec.secrets)),

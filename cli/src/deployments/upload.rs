@@ -1,6 +1,7 @@
 //! The files of a folder as the source of an app: packed, uploaded, and deployed by their digest.
 
 use super::create;
+use super::source_manifest::{self, MANIFEST};
 use crate::documents;
 use crate::files::put::put;
 use crate::shell::{Failure, Kind, Result, Session, count, dns_label, printable, size};
@@ -18,7 +19,6 @@ use tar::{EntryType, Header};
 
 /// The most paths that are named of those that are left out.
 const NAMED_MAX: usize = 8;
-const MANIFEST: &str = "onward.yaml";
 const VARIABLES: [&str; 4] = ["env", "secrets", "build_env", "build_secrets"];
 
 /// Whether the app argument is a folder path: app names cannot contain these characters.
@@ -47,7 +47,7 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
         refuse_other_source(present)?;
     }
     if folder.is_file() {
-        let name = archive_name(session, app, present, folder).await?;
+        let name = configure(session, app, present, folder).await?;
         return Ok(put(session, &name, folder, None).await?.value.digest);
     }
     let archive = tempfile::NamedTempFile::new();
@@ -73,7 +73,7 @@ pub(super) async fn upload(session: &mut Session<'_>, app: &str, folder: &Path) 
             "skipped (excluded by `.gitignore` or not a regular file): {names}{more}"
         ));
     }
-    let name = archive_name(session, app, present, folder).await?;
+    let name = configure(session, app, present, folder).await?;
     let content = put(session, &name, archive.path(), None).await?.value;
     let files = count(files as u64, "file");
     let packed = size(content.size);
@@ -107,6 +107,19 @@ fn refuse_other_source(present: &App) -> Result {
     )))
 }
 
+/// Prepares an app for the deploy of `source`, and returns the name of its archive.
+async fn configure(
+    session: &mut Session<'_>,
+    app: &str,
+    present: Option<App>,
+    source: &Path,
+) -> Result<String> {
+    let name = archive_name(session, app, present, source).await?;
+    let configured = session.client.app_get(app).await?.value;
+    source_manifest::apply_local(session, &configured, source).await?;
+    Ok(name)
+}
+
 /// The file that holds an app's source. A new app, or one that still waits for its first push, is set up for uploads.
 async fn archive_name(
     session: &mut Session<'_>,
@@ -138,6 +151,12 @@ async fn archive_name(
     let name = format!("{app}.tar.gz");
     if let Some(fields) = spec.as_object_mut() {
         fields.retain(|field, _| !["source", "image", "push", "previews"].contains(&field.as_str()));
+        if let Some(applies) = source_manifest::for_new_app(session).await
+            && *fields.entry("apply_manifest").or_insert(json!(applies)) == true
+        {
+            // The server does that when it applies the file.
+            fields.remove("generate");
+        }
         fields.insert("archive".to_owned(), json!(name));
     }
     let spec: Spec = yaml::read(&spec).map_err(|error| Failure::usage(format!("{MANIFEST}: {error}")))?;
@@ -148,7 +167,7 @@ async fn archive_name(
     Ok(name)
 }
 
-/// The fields that the directory's manifest sets. Ignoring them could publish an app without its sign-in rules.
+/// The fields that the directory's manifest sets. A new app must never exist without its sign-in rules.
 fn declared_in(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<Map<String, Value>> {
     let file = folder.join(MANIFEST);
     if !file.is_file() {
@@ -167,9 +186,6 @@ fn declared_in(session: &mut Session<'_>, app: &str, folder: &Path) -> Result<Ma
             folder.display()
         )));
     };
-    session.output.message(&format!(
-        "note: {MANIFEST} applies only to the first deploy of a directory; make later changes with `onward app set {app}`"
-    ));
     Ok(own.value["spec"].as_object().cloned().unwrap_or_default())
 }
 

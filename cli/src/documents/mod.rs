@@ -170,7 +170,7 @@ pub(crate) fn read_bytes(file: &Path) -> Result<Vec<u8>> {
 }
 
 /// The text of a file's bytes.
-fn decode(file: &Path, bytes: &[u8]) -> Result<String> {
+pub(crate) fn decode(file: &Path, bytes: &[u8]) -> Result<String> {
     text::decode(bytes, None).map_err(|error| Failure::usage(format!("{}: {error}", name(file))))
 }
 

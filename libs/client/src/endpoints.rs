@@ -166,6 +166,7 @@ declare! {
     APP_METRICS = GET "/v1/apps/{app}/metrics";
     APP_DEPLOYS = GET "/v1/apps/{app}/deploys";
     APP_ENV_FILE = POST "/v1/apps/{app}/env-file";
+    APP_MANIFEST = POST "/v1/apps/{app}/manifest";
 
     APP_ROLLOUT_PLAN = GET "/v1/apps/{app}/rollout-plan";
     APP_DEPLOY = POST "/v1/apps/{app}/deploy";

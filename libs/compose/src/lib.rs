@@ -8,6 +8,7 @@ mod load;
 mod node;
 mod project;
 mod report;
+mod selection;
 mod service;
 mod variables;
 
@@ -50,6 +51,8 @@ pub struct Options {
 pub struct Deployed {
     /// Whether its services have the life cycle of 0.3.0, which they keep until the project opts in.
     pub has_former_lifecycle: bool,
+    /// The services that exist.
+    pub services: std::collections::BTreeSet<String>,
     /// The group's `volume_names`.
     pub volume_names: BTreeMap<String, String>,
     /// Whether the cluster accepts only the fields of 0.3.0.

@@ -9,6 +9,7 @@ mod generators;
 mod go;
 mod heroku;
 mod node;
+mod overrides;
 mod php;
 mod plan;
 mod python;
@@ -28,6 +29,7 @@ use std::fmt;
 
 pub use causes::{Cause, find_cause};
 pub use combine::{detect, detect_dependencies};
+pub use heroku::AppJson;
 pub use node::workspace::check_member;
 pub use script::build_script;
 pub use tree::{Directory, Tree};

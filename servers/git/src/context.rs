@@ -2,7 +2,7 @@
 
 use futures::stream::BoxStream;
 use onward_access::{Denied, Session};
-use onward_node::{BoxFuture, Reader};
+use onward_node::{BoxFuture, Reader, SourceFiles};
 use onward_statemachine::access::Kind;
 use onward_statemachine::deployments::apps::{Name, Spec};
 use onward_statemachine::deployments::builds;
@@ -20,8 +20,14 @@ pub trait Api: Send + Sync {
     /// Validates a command and proposes it with the node's own rights.
     fn propose_as_node(&self, actor: Actor, command: Command) -> BoxFuture<'_, Result<Revision, String>>;
 
-    /// Merges a commit's `onward.yaml`, if it has one, into an app's declaration.
-    fn merge_manifest(&self, app: &Name, stored: &Spec, text: Option<&str>) -> Result<Merge, String>;
+    /// Applies the files of a commit to an app, with the client's rights.
+    fn apply_manifest<'a>(
+        &'a self,
+        actor: Actor,
+        app: &'a Name,
+        files: SourceFiles,
+        applied: &'a mut Applied,
+    ) -> BoxFuture<'a, Result<(), String>>;
 
     /// Makes an app the group of the Compose project in a checkout. Returns warnings.
     fn declare_services<'a>(
@@ -47,12 +53,13 @@ pub trait Api: Send + Sync {
     fn now(&self) -> Millis;
 }
 
-/// The result of [`Api::merge_manifest`].
-pub struct Merge {
-    pub spec: Spec,
-    /// One line for each field that changes.
-    pub changes: Vec<String>,
-    pub warnings: Vec<String>,
+/// What [`Api::apply_manifest`] has done, even if it then failed.
+#[derive(Default)]
+pub struct Applied {
+    /// The changes and warnings, as lines to show.
+    pub messages: Vec<String>,
+    /// If `onward.yaml` has changed the app: the earlier declaration, and the revision of the change.
+    pub undo: Option<(Spec, Revision)>,
 }
 
 /// The handles of one authenticated request.

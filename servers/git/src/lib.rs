@@ -15,7 +15,7 @@ mod service;
 mod summary;
 mod turns;
 
-pub use context::{Api, Context, Merge};
+pub use context::{Api, Applied, Context};
 pub use error::Error;
 pub use packets::request as read_push_request;
 pub use repositories::{Repositories, mirror_contents};

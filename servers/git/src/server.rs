@@ -126,7 +126,7 @@ impl Server {
                     tips: updates.iter().filter_map(|update| update.to.clone()).collect(),
                     deployed: push.deployed(&updates),
                     names: detect::NAMES,
-                    manifest_paths: push.manifest_paths(),
+                    directory: push.directory(),
                     quota_left,
                     is_shallow,
                 };

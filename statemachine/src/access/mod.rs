@@ -46,8 +46,8 @@ pub use lineage::{Lineage, descendants, is_revoked_since, lineage, passwords_set
 pub use people::{Holdings, Owner, owner_of, parse_person, signed_out_visitors};
 pub(crate) use query::grants_of_actor;
 pub use query::{
-    grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role, role_exists, roles,
-    roles_of, token, token_of, tokens, tokens_of_team,
+    grants_for_app, grants_of, grants_with, invitation, is_required, is_unnoted, last_used, role,
+    role_exists, roles, roles_of, token, token_of, tokens, tokens_of_team,
 };
 pub use rules::{BUILT_IN, Kind, Rule, RuleError, Verb, built_in, of_members};
 pub use sso::{identity, roles_of_identity, session_roles, sessions_of};

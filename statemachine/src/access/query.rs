@@ -74,6 +74,15 @@ pub fn grants_of(view: &dyn View, name: &str, now: Millis) -> Result<Result<Gran
     grants_with(view, name, now, &mut Arc::default())
 }
 
+/// The permissions of a token that is limited to one app.
+pub fn grants_for_app(view: &dyn View, app: &Name) -> Result<Grants, Fault> {
+    let permissions = Permissions {
+        apps: vec![(teams::team_of(view, app)?, app.clone())],
+        ..Permissions::default()
+    };
+    Grants::of(view, permissions, &mut Arc::default())
+}
+
 /// As [`grants_of`], with a cache of the owners.
 pub fn grants_with(
     view: &dyn View,

@@ -104,6 +104,9 @@ enum Field {
     /// Completes `Service`, which comes first.
     Lifecycle(apps::Lifecycle),
     VolumeNames(BTreeMap<String, String>),
+    Runtime(BTreeMap<String, String>),
+    Install(String),
+    ApplyManifest(bool),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -254,6 +257,9 @@ fn level_13_fields(spec: &apps::Spec) -> Vec<Field> {
             .filter(|it| *it != apps::Lifecycle::default())
             .map(Field::Lifecycle),
         (!spec.volume_names.is_empty()).then(|| Field::VolumeNames(spec.volume_names.clone())),
+        (!spec.runtime.is_empty()).then(|| Field::Runtime(spec.runtime.clone())),
+        spec.install.clone().map(Field::Install),
+        spec.apply_manifest.map(Field::ApplyManifest),
     ];
     fields.into_iter().flatten().collect()
 }
@@ -331,6 +337,11 @@ impl apps::Spec {
         !group_fields(self).is_empty() || self.container.volumes.values().any(|path| !path.starts_with('/'))
     }
 
+    /// Whether an agent of 0.3.0 would build or run it incorrectly.
+    pub fn needs_level_13_agent(&self) -> bool {
+        !self.runtime.is_empty() || self.install.is_some() || self.container.options.files().next().is_some()
+    }
+
     /// Unsets the fields that an agent of 0.3.0 cannot decode. It runs the app as that release did.
     pub fn strip_level_13(&mut self) {
         if let Some(service) = &mut self.service {
@@ -338,6 +349,8 @@ impl apps::Spec {
         }
         self.container.ignored.remove(&apps::Instruction::Init);
         self.volume_names.clear();
+        self.runtime.clear();
+        (self.install, self.apply_manifest) = (None, None);
     }
 
     /// Unsets the other fields that an outdated agent cannot decode.
@@ -480,6 +493,9 @@ impl From<Spec> for apps::Spec {
                     }
                 }
                 Field::VolumeNames(names) => spec.volume_names = names,
+                Field::Runtime(versions) => spec.runtime = versions,
+                Field::Install(command) => spec.install = Some(command),
+                Field::ApplyManifest(applies) => spec.apply_manifest = Some(applies),
                 Field::Compose(files) => spec.compose = files,
                 Field::Members(releases) => spec.lineage.members = releases,
                 Field::Scale(scale) => spec.scale = Some(scale),

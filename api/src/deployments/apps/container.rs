@@ -2,7 +2,9 @@
 
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::wire::Invalid;
-use crate::wire::latest::apps::{Container, HealthCommand, Mount, PublishedPort, RestartPolicy, Service};
+use crate::wire::latest::apps::{
+    Container, File, HealthCommand, Mount, PublishedPort, RestartPolicy, Service,
+};
 use onward_statemachine::deployments::apps::{self, Content};
 use std::collections::BTreeMap;
 
@@ -52,6 +54,54 @@ impl TryConvertFrom<Container> for apps::ContainerOptions {
             udp_ports,
         })
     }
+}
+
+/// The log has an app's `files` among its mounts, with relative paths.
+pub(super) fn with_files(
+    container: Container,
+    files: BTreeMap<String, File>,
+) -> Result<apps::ContainerOptions, Invalid> {
+    let mut options: apps::ContainerOptions = container.try_convert()?;
+    if let Some((path, _)) = options.files().next() {
+        let rule =
+            format!("`{path}` is not an absolute path; for a file in the app's directory, use `files`");
+        return Err(Invalid::new("container.mounts", rule));
+    }
+    for (path, file) in files {
+        let content = match (file.text, file.secret) {
+            (Some(text), None) => Content::Text(text),
+            (None, Some(name)) => Content::Secret(name),
+            _ => {
+                return Err(Invalid::new(
+                    format!("files.{path}"),
+                    "requires either `text` or `secret`",
+                ));
+            }
+        };
+        let mount = apps::Mount {
+            volume: None,
+            content: Some(content),
+            is_read_only: false,
+        };
+        let relative = path.trim_start_matches("./").to_owned();
+        options.mounts.insert(relative.clone(), mount);
+        if options.files().all(|(it, _)| *it != relative) {
+            let rule = "must be a path within the app's directory, such as `config/local.py`";
+            return Err(Invalid::new(format!("files.{path}"), rule));
+        }
+    }
+    Ok(options)
+}
+
+pub(super) fn without_files(
+    mut options: apps::ContainerOptions,
+) -> (Option<Container>, BTreeMap<String, File>) {
+    let files = BTreeMap::from_iter(options.files().map(|(path, mount)| {
+        let Mount { text, secret, .. } = mount.clone().convert();
+        (path.clone(), File { text, secret })
+    }));
+    options.mounts.retain(|path, _| !files.contains_key(path));
+    (options.require_container().then(|| options.convert()), files)
 }
 
 fn mount_to_log(mount: Mount) -> Result<apps::Mount, &'static str> {

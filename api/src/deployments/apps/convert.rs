@@ -64,6 +64,7 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
     fn convert_from((name, app, serving): (apps::Name, apps::App, Option<instances::Serving>)) -> Self {
         App {
             id: None,
+            repository_fields: repository_manifest::owned_fields(&name, &app.spec),
             name: name.0,
             parent: app
                 .spec
@@ -72,7 +73,6 @@ impl ConvertFrom<(apps::Name, apps::App, Option<instances::Serving>)> for App {
                 .as_ref()
                 .map(|parent| parent.app.0.clone()),
             children: Vec::new(),
-            repository_fields: repository_manifest::owned_fields(&app.spec),
             expires: None,
             completed: false,
             spec: app.spec.convert(),

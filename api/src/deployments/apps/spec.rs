@@ -1,6 +1,6 @@
 //! Converts the declaration of an app.
 
-use super::{delivery, parts};
+use super::{container, delivery, parts};
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::deployments::jobs::convert;
 use crate::wire::Invalid;
@@ -135,6 +135,11 @@ impl TryConvertFrom<Spec> for apps::Spec {
                 ));
             }
         }
+        if !spec.generate.is_empty() {
+            let rule = "applies only in the `onward.yaml` of a deploy; use `secrets` instead";
+            return Err(Invalid::new("generate", rule));
+        }
+        let options = container::with_files(*spec.container.unwrap_or_default(), spec.files)?;
         let spa = spec.spa;
         let site = spec.static_folder.map(|folder| apps::Site { folder, spa });
         if spa && site.is_none() {
@@ -176,7 +181,7 @@ impl TryConvertFrom<Spec> for apps::Spec {
                 cpu_milli: spec.resources.cpu_milli,
                 volumes: spec.volumes,
                 target: spec.target,
-                options: Box::new((*spec.container.unwrap_or_default()).try_convert()?),
+                options: Box::new(options),
                 ignored: spec.ignore.into_iter().map(Convert::convert).collect(),
             },
             replicas: spec.replicas,
@@ -219,6 +224,9 @@ impl TryConvertFrom<Spec> for apps::Spec {
             service: spec.service.map(|it| Box::new((*it).convert())),
             compose: spec.compose,
             volume_names: spec.volume_names,
+            runtime: spec.runtime,
+            install: spec.install,
+            apply_manifest: spec.apply_manifest,
             auth: spec.auth.into_iter().map(parts::auth_to_log).collect(),
             login_secret: spec.login_secret,
         })
@@ -239,6 +247,7 @@ impl ConvertFrom<apps::Spec> for Spec {
             Some(site) => (Some(site.folder), site.spa),
             None => (None, false),
         };
+        let (container, files) = container::without_files(*spec.container.options);
         let (push, environments, previews) = delivery::from_log(*spec.delivery);
         let reserve_of = |name| spec.reserve.get(&name).copied().unwrap_or_default().convert();
         Spec {
@@ -263,13 +272,16 @@ impl ConvertFrom<apps::Spec> for Spec {
             port: spec.container.port,
             volumes: spec.container.volumes,
             target: spec.container.target,
-            container: Some(*spec.container.options)
-                .filter(|it| *it != apps::ContainerOptions::default())
-                .map(|it| Box::new(it.convert())),
+            container: container.map(Box::new),
+            files,
+            generate: BTreeMap::new(),
             services: spec.services,
             service: spec.service.map(|it| Box::new((*it).convert())),
             compose: spec.compose,
             volume_names: spec.volume_names,
+            runtime: spec.runtime,
+            install: spec.install,
+            apply_manifest: spec.apply_manifest,
             resources: Resources {
                 memory_mib: spec.container.memory_mib,
                 cpu_milli: spec.container.cpu_milli,

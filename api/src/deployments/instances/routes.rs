@@ -2,6 +2,7 @@
 
 use super::convert::{wire_failure, wire_rollout};
 use crate::convert::{Convert, ConvertFrom};
+use crate::deployments::apps::repository_manifest;
 use crate::deployments::{list_of, missing, one_of};
 use crate::kinds::PAGE_ROWS;
 use crate::manifest::groups;
@@ -11,6 +12,7 @@ use crate::server::app::App;
 use crate::server::cursor::{CursorKey, List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, Read};
+use crate::server::problem::Problem;
 use crate::server::request::{Call, Fresh, MaybeJson, Params, Path};
 use crate::wire::Invalid;
 use crate::wire::rollouts::{Deploy, Failure, Instance, NewRelease, Queued, Restart, Rollback, Rollout};
@@ -94,8 +96,19 @@ async fn deploy(
         app: Name(name),
         reference,
     });
-    groups::before_deploy(&app, &call, &command).await?;
-    queued(&app.propose(call, command).await?)
+    queued(&propose_deploy(&app, call, command).await?)
+}
+
+/// First brings the app up to date with the files of its source.
+async fn propose_deploy(app: &App, call: Call, requested: AnyCommand) -> Result<Done, Problem> {
+    let mut command = requested.clone();
+    repository_manifest::before_deploy(app, &call, &mut command).await?;
+    groups::before_deploy(app, &call, &command).await?;
+    if command == requested {
+        return app.propose(call, command).await;
+    }
+    app.propose_made(call, command, |reply| matches!(reply, Reply::Instances(_)))
+        .await
 }
 
 async fn release(
@@ -118,10 +131,7 @@ async fn release(
             let set = AnyCommand::Apps(apps::Command::Set { name, spec, expect });
             groups::set_and_deploy(&app, call, set, release).await?
         }
-        (None, None) => {
-            groups::before_deploy(&app, &call, &release).await?;
-            app.propose(call, release).await?
-        }
+        (None, None) => propose_deploy(&app, call, release).await?,
         (None, Some(_)) => return Err(Invalid::new("expect_revision", "requires `spec`").into()),
     };
     queued(&done)
@@ -137,7 +147,7 @@ async fn rollback(
         app: Name(name),
         release: release.map(releases::Number),
     };
-    queued(&app.propose(call, AnyCommand::Instances(command)).await?)
+    queued(&groups::propose_with_secrets(&app, call, AnyCommand::Instances(command)).await?)
 }
 
 async fn restart(

@@ -16,13 +16,13 @@ use axum::response::Response;
 use futures::stream::BoxStream;
 use http::{HeaderMap, header};
 use onward_access::Denied;
-use onward_node::BoxFuture;
+use onward_node::{BoxFuture, SourceFiles};
 use onward_servers_git as git;
 use onward_servers_git::Service::{ReceivePack, UploadPack};
 use onward_servers_git::repository_name;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::builds;
-use onward_statemachine::{Actor, Command, Millis, Revision, teams};
+use onward_statemachine::{Actor, Command, Millis, Revision};
 
 query! {
     Service {
@@ -103,7 +103,7 @@ async fn propose(app: App, actor: Actor, command: Command) -> Result<Revision, S
         command_id: None,
         actor,
     };
-    let done = app.propose(call, command).await;
+    let done = crate::manifest::groups::propose_with_secrets(&app, call, command).await;
     done.map(|done| done.revision).map_err(|problem| problem.0.detail)
 }
 
@@ -116,18 +116,21 @@ impl git::Api for App {
         Box::pin(propose(self.clone().trusted(), actor, command))
     }
 
-    fn merge_manifest(
-        &self,
-        app: &Name,
-        stored: &apps::Spec,
-        text: Option<&str>,
-    ) -> Result<git::Merge, String> {
-        let names = repository_manifest::Names {
-            app,
-            team: &self.dependencies.reader.read(|view| teams::team_of(view, app)),
-            resolve: &|spec| self.resolve_spec(app, spec),
-        };
-        repository_manifest::merge(&names, stored, text)
+    fn apply_manifest<'a>(
+        &'a self,
+        actor: Actor,
+        app: &'a Name,
+        files: SourceFiles,
+        applied: &'a mut git::Applied,
+    ) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(async move {
+            let files = (files, repository_manifest::Author::Caller);
+            let result = repository_manifest::apply(self, &actor, app, files, applied).await;
+            result.map_err(|error| match error {
+                repository_manifest::Error::File(why) => why,
+                repository_manifest::Error::Other(problem) => problem.0.detail,
+            })
+        })
     }
 
     fn declare_services<'a>(

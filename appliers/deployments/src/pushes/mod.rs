@@ -1,11 +1,16 @@
 //! The leader's loop that deploys what was pushed, makes and removes previews, and tells git servers how deploys went.
 
+mod manifests;
 mod plan;
 mod polls;
 mod status;
 #[cfg(test)]
 mod tests;
 
+pub use manifests::ManifestApplier;
+pub(crate) use manifests::Repositories;
+
+use manifests::Manifests;
 use onward_node::alarms::AppAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{Proposer, Reader};
@@ -38,6 +43,7 @@ pub(crate) struct Pushes {
     reader: Arc<dyn Reader>,
     /// Provides the time between passes.
     proposer: Arc<dyn Proposer>,
+    pub(crate) manifest_applier: ManifestApplier,
     term: Term,
 }
 
@@ -51,6 +57,7 @@ struct Term {
     /// Follows from `sources`.
     snapshot: Option<Arc<Snapshot>>,
     polls: Polls,
+    manifests: Manifests,
     /// The steps that the log refused: until when they wait, and why.
     refused: BTreeMap<Name, (Vec<Command>, Millis, String)>,
     last_reported: HashMap<(Name, RolloutNumber), State>,
@@ -268,6 +275,7 @@ impl Pushes {
             git,
             reader,
             proposer,
+            manifest_applier: ManifestApplier::default(),
             term: Term::default(),
         }
     }
@@ -362,6 +370,36 @@ impl Pushes {
     }
 }
 
+/// Withholds the deploy of a new commit until its `onward.yaml` has been applied, and then ties the deploy to that commit.
+fn hold_for_manifest(
+    pass: &Pass,
+    (manifests, applier): (&mut Manifests, &ManifestApplier),
+    (Watcher { app, spec, .. }, refs): (&Watcher, &Refs),
+    steps: &mut Vec<Step>,
+) {
+    let commit = pushes::declared_ref(spec, |name| refs.contains_key(name)).and_then(|name| refs.get(&name));
+    let first = steps
+        .last_mut()
+        .filter(|(of, _)| of == app)
+        .and_then(|(_, commands)| commands.first_mut());
+    let (Some(Command::Instances(instances::Command::Deploy { reference, .. })), Some(commit)) =
+        (first, commit)
+    else {
+        return manifests.forget(app);
+    };
+    if !spec.fetches_manifest(app)
+        || pass
+            .read(|view| instances::rolled_back(view, app))
+            .contains(commit)
+    {
+        manifests.forget(app);
+    } else if manifests.is_applied(applier, app, commit) {
+        *reference = Some(commit.to_string());
+    } else {
+        steps.pop();
+    }
+}
+
 /// Whether a step deletes a preview whose expiry a restore has paused.
 fn is_paused_expiry(view: &dyn View, (app, commands): &Step) -> Result<bool, Fault> {
     if !matches!(commands[..], [Command::Apps(apps::Command::Delete { .. })]) {
@@ -391,7 +429,12 @@ impl Applier for Pushes {
                     .as_ref()
                     .and_then(|upstream| self.term.polls.refs(upstream)),
             };
-            steps.extend(refs.into_iter().flat_map(|refs| plan::plan(watcher, refs, now)));
+            if let Some(refs) = refs {
+                let mut planned = plan::plan(watcher, refs, now);
+                let manifests = (&mut self.term.manifests, &self.manifest_applier);
+                hold_for_manifest(pass, manifests, (watcher, refs), &mut planned);
+                steps.extend(planned);
+            }
             missing_refs.extend(refs.and_then(|refs| plan::missing_ref(watcher, refs)));
         }
         steps.retain(|step| !pass.read(|view| is_paused_expiry(view, step)));
@@ -399,6 +442,7 @@ impl Applier for Pushes {
         self.report_next(&snapshot, now);
         let Term {
             polls,
+            manifests,
             refused,
             failed_reports,
             ..
@@ -419,6 +463,12 @@ impl Applier for Pushes {
             app: app.clone(),
             reason: why.clone(),
         });
+        let unapplied = snapshot.watchers.iter().filter_map(|Watcher { app, .. }| {
+            Some(AppAlarm::PushRefused {
+                app: app.clone(),
+                reason: manifests.failure(app)?.to_owned(),
+            })
+        });
         let failed_reports = failed_reports
             .iter()
             .map(|(app, (_, why))| AppAlarm::StatusNotReported {
@@ -428,6 +478,7 @@ impl Applier for Pushes {
         pass.set_alarms(
             failed_polls
                 .chain(refused)
+                .chain(unapplied)
                 .chain(failed_reports)
                 .chain(missing_refs),
         );
@@ -444,6 +495,7 @@ impl Applier for Pushes {
             sources,
             snapshot,
             polls,
+            manifests,
             last_reported,
             failed_reports,
             reports_in_flight,
@@ -454,6 +506,7 @@ impl Applier for Pushes {
         }
         tokio::select! {
             () = polls.next() => {}
+            () = manifests.next() => {}
             Some(Ok((number, Status { app, state, .. }, sent))) = reports_in_flight.join_next() => match sent {
                 Ok(()) => {
                     failed_reports.remove(&app);

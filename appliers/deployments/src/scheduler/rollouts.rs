@@ -171,7 +171,8 @@ impl<'a> Progress<'a> {
         }
         let candidates = planner.placer.candidates(app, &app.selector, app.home()).nodes;
         // The release that serves may still run on an outdated agent.
-        if candidates.is_empty() && !(app.needs_current_agent || app.adds_volume) {
+        if candidates.is_empty() && !(app.needs_current_agent || app.needs_level_13_agent || app.adds_volume)
+        {
             return;
         }
         // No new replica is going to replace one that runs on every node, if its own node takes none.

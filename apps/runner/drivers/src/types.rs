@@ -37,6 +37,8 @@ pub enum Program {
         path: Vec<PathBuf>,
         /// The paths in the copy that persist, by the name of their volume.
         volumes: BTreeMap<String, String>,
+        /// The files to write into the copy, by their path.
+        files: BTreeMap<String, onward_node::Unsealed>,
         /// Where it listens, if not where other machines reach it.
         address: Option<IpAddr>,
     },

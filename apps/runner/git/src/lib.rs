@@ -21,6 +21,7 @@ mod locks;
 mod mirror;
 mod resolve;
 mod size;
+mod source_files;
 mod ssh;
 mod submodules;
 #[cfg(any(test, feature = "testing"))]
@@ -36,6 +37,7 @@ pub use hosted::HostedRepositories;
 pub use locks::Locks;
 pub use mirror::{MIRRORS, MirrorContents, mirror_error};
 pub use size::TreeSize;
+pub use source_files::Commit;
 pub use ssh::Ssh;
 pub use submodules::is_local;
 pub use upstream::{Upstream, is_ssh};

@@ -75,6 +75,35 @@ pub(crate) fn open(path: &Path, flags: OFlag) -> io::Result<File> {
         .open(path)
 }
 
+/// The directory that has a relative path of a tree, created if necessary, and the path's last component. No link is followed.
+pub(crate) fn parent_below<'a>(tree: &Path, path: &'a str) -> io::Result<(File, &'a str)> {
+    let (parents, last) = path.rsplit_once('/').unwrap_or(("", path));
+    let mut parent = open(tree, OFlag::O_DIRECTORY)?;
+    for part in parents.split_terminator('/') {
+        let next = pinned(&parent).join(part);
+        // It usually exists.
+        let _ = std::fs::create_dir(&next);
+        parent = open(&next, OFlag::O_DIRECTORY)?;
+    }
+    Ok((parent, last))
+}
+
+/// Creates or replaces a file at a relative path of a tree, for its owner alone.
+pub fn write_below(tree: &Path, path: &str, content: &[u8]) -> io::Result<()> {
+    let write = || {
+        let (parent, name) = parent_below(tree, path)?;
+        let mut file = tempfile::NamedTempFile::new_in(pinned(&parent))?;
+        io::Write::write_all(&mut file, content)?;
+        if content.starts_with(b"#!") {
+            file.as_file()
+                .set_permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))?;
+        }
+        file.persist(pinned(&parent).join(name))?;
+        Ok(())
+    };
+    write().map_err(|error: io::Error| io::Error::new(error.kind(), format!("cannot write {path}: {error}")))
+}
+
 /// A path that leads to an open directory, whatever happens to its name.
 pub(crate) fn pinned(directory: &File) -> PathBuf {
     PathBuf::from(format!("/proc/self/fd/{}", directory.as_raw_fd()))

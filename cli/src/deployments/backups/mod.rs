@@ -232,6 +232,11 @@ pub(super) async fn back_up(session: &mut Session<'_>, BackUp { app, full }: Bac
     })
 }
 
+/// As `app backup`, without a result. Returns the backup's number.
+pub(super) async fn back_up_silently(session: &mut Session<'_>, app: &str) -> Result<u64> {
+    Ok(take(session, app, false).await?.value.backups[0].backup)
+}
+
 pub(super) async fn delete(session: &mut Session<'_>, Delete { app, backup, yes }: Delete) -> Result {
     if !session
         .client

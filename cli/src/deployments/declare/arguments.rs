@@ -53,10 +53,18 @@ pub struct Set {
     /// The branch, tag or commit that `onward deploy` uses by default [default: main]
     #[arg(long = "ref", alias = "branch", value_name = "REF", conflicts_with_all = ["image", "archive"], help_heading = SOURCE)]
     pub(super) reference: Option<String>,
-    /// Detect the language, runtime version, build steps and start command at each deploy, and read `onward.yaml` at
-    /// each push
+    /// Detect the language, runtime version, build steps and start command at each deploy
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", help_heading = SOURCE)]
     pub(super) detect: Option<bool>,
+    /// Apply the source's `onward.yaml` before each deploy [default: only for pushes to the cluster, with `--detect`]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", conflicts_with = "image", help_heading = SOURCE)]
+    pub(super) apply_manifest: Option<bool>,
+    /// The version of a language, such as `python=3.12` or `node=22`; `LANGUAGE-` removes it; may be repeated
+    #[arg(long, value_name = "LANGUAGE=VERSION", conflicts_with = "image", help_heading = SOURCE)]
+    pub(super) runtime: Vec<String>,
+    /// The shell command that installs the dependencies, instead of the detected package manager
+    #[arg(long, value_name = "COMMAND", conflicts_with = "image", help_heading = SOURCE)]
+    pub(super) install: Option<String>,
     /// The subdirectory of the source that contains the app [default: the root]
     #[arg(long, value_name = "DIR", conflicts_with = "image", help_heading = SOURCE)]
     pub(super) directory: Option<String>,

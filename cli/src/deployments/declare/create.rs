@@ -5,6 +5,7 @@ use super::edit::changed;
 use super::{env_files, fields, first_deploy_hint, read, warn_of_inheritance};
 use crate::deployments::create::{add_remote, find, git_url, pushed_app, store, valid_name};
 use crate::deployments::follow::follow;
+use crate::deployments::source_manifest;
 use crate::shell::{Failure, Result, Session};
 use clap::Arg;
 use onward_api_client::wire::Stamped;
@@ -38,7 +39,7 @@ pub(in crate::deployments) async fn create(session: &mut Session<'_>, arguments:
     } else if arguments.image.is_some() {
         json!({})
     } else if arguments.archive.is_some() || arguments.repository.as_ref().is_some_and(is_elsewhere) {
-        json!({"detect": true})
+        json!({"detect": true, "apply_manifest": source_manifest::for_new_app(session).await})
     } else {
         fields(&pushed_app(&app))
     };
@@ -51,7 +52,8 @@ pub(in crate::deployments) async fn create(session: &mut Session<'_>, arguments:
     let is_pushed = !is_elsewhere(&spec.source.repository);
     if !is_pushed && spec.archive.is_none() && !rolling.no_deploy {
         session.output.message(&format!("created app {app}"));
-        let queued = session.client.app_deploy(&app, None).await?;
+        let commit = source_manifest::apply_upstream(session, &app, None).await?;
+        let queued = session.client.app_deploy(&app, commit.as_deref()).await?;
         return follow(session, &app, queued, &rolling.wait).await;
     }
     let (git_url, next_step) = if is_pushed {

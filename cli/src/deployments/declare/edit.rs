@@ -57,7 +57,7 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
     for names in [&mut set.uses, &mut set.needs].into_iter().flatten() {
         names.retain(|name| !name.is_empty());
     }
-    let named: [(&str, Value, &[&str]); 48] = [
+    let named: [(&str, Value, &[&str]); 50] = [
         (
             "image",
             json!(set.image),
@@ -74,6 +74,9 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
                 "detect",
                 "directory",
                 "system_packages",
+                "runtime",
+                "install",
+                "apply_manifest",
             ],
         ),
         ("archive", json!(set.archive), &["source", "image"]),
@@ -91,6 +94,8 @@ pub(super) fn changed(mut spec: Value, mut set: Set) -> Result<Spec> {
             &["routes", "route_options", "health.http_path"],
         ),
         ("detect", json!(set.detect), &[]),
+        ("apply_manifest", json!(set.apply_manifest), &[]),
+        ("install", json!(set.install), &[]),
         ("directory", json!(set.directory), &[]),
         ("needs", json!(set.needs), &[]),
         ("port", json!(set.port), &[]),
@@ -245,6 +250,7 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
         (&mut spec.secrets, secrets),
         (&mut spec.build_env, by_name(variable, set.build_env)?),
         (&mut spec.build_secrets, by_name(variable, set.build_secret)?),
+        (&mut spec.runtime, by_name("language", set.runtime)?),
         (&mut spec.volumes, by_name("volume", set.volume)?),
     ];
     for (map, changes) in maps {

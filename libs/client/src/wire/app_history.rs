@@ -91,3 +91,30 @@ pub struct EnvVariables {
     /// The skipped variables and the unexpanded references. Warnings never contain values.
     pub warnings: Vec<String>,
 }
+
+/// The source whose `onward.yaml` to apply. Later versions may add fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct SourceManifest {
+    /// For an app with an archive: the text of `onward.yaml`, if the source has that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// For an app with an archive: the text of `app.json`, if the source has that file.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub app_json: Option<String>,
+    /// For an app on another Git server: the branch, tag or commit to read. Default: the app's ref.
+    #[serde(default, rename = "ref", skip_serializing_if = "Option::is_none")]
+    pub reference: Option<String>,
+}
+
+/// What applying `onward.yaml` has changed. Later versions may add fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+pub struct AppliedManifest {
+    /// The commit that was read, and that the deploy should name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+    /// The changes and warnings, as lines to show. They never contain the values of variables.
+    pub messages: Vec<String>,
+}

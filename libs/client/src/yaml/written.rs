@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 /// Fields whose values are all strings: a map of strings, a list of strings, or a single string.
-const TEXTS: [&str; 35] = [
+const TEXTS: [&str; 36] = [
     "body",
     "build",
     "build_env",
@@ -33,6 +33,7 @@ const TEXTS: [&str; 35] = [
     "repository",
     "role",
     "run",
+    "runtime",
     "selector",
     "serial",
     "service",

@@ -30,6 +30,7 @@ pub(crate) const PROGRAMS: &[&str] = &[
     "pipenv",
 ];
 
+pub(crate) const BIN: &str = ".venv/bin";
 const PIP: &str = ".venv/bin/python -m pip install --progress-bar off";
 const FUNCTIONS: &str = include_str!("../scripts/python.sh");
 const RELOCATE: &str = include_str!("../scripts/relocate.py");
@@ -57,7 +58,7 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     };
     limit_to_locked_wheels(source, &mut plan);
     plan.dependencies.clone_from(&dependencies.names);
-    plan.path.push(".venv/bin");
+    plan.path.push(BIN);
     plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
     let mut server = server::configure(source, &mut plan);
     if plan.run.is_none() && !source.has_command && dependencies.manager == Manager::Uv {
@@ -100,7 +101,7 @@ fn configure_member(source: &Source<'_>, project: &Value, plan: &mut Plan) -> Op
 pub(crate) fn for_documentation(source: &Source<'_>, packages: &[&str]) -> Result<Plan, DetectError> {
     let project = source.toml("pyproject.toml")?.unwrap_or_default();
     let mut plan = Plan::new(requirement(source, &project, &Value::Null));
-    plan.path.push(".venv/bin");
+    plan.path.push(BIN);
     plan.build_env.insert("PIP_DISABLE_PIP_VERSION_CHECK", "1");
     let mut arguments = Vec::new();
     let files = [
@@ -189,6 +190,15 @@ fn limit_to_locked_wheels(source: &Source<'_>, plan: &mut Plan) {
              the lock file or add .python-version."
         ));
     }
+}
+
+/// Runs a command in an empty virtual environment, and then makes that independent of its path.
+pub(crate) fn in_new_environment(command: &str) -> String {
+    format!(
+        "set -e; rm -rf .venv; python3 -m venv .venv; VIRTUAL_ENV=\"$PWD/.venv\" PATH=\"$PWD/{BIN}:$PATH\" {command}; \
+         {} | .venv/bin/python -",
+        print(RELOCATE)
+    )
 }
 
 /// `server` is a package that the start command needs and the app does not list.

@@ -67,7 +67,7 @@ fn a_dockerfile_does_not_hide_the_language() {
 #[test]
 #[rustfmt::skip]
 fn only_herokus_app_json_is_read() {
-    let heroku = r#"{"addons": ["heroku-redis", {"plan": "heroku-postgresql:mini"}, "papertrail"], "env": {"KEY": {}}}"#;
+    let heroku = r#"{"addons": ["heroku-redis", {"plan": "heroku-postgresql:mini"}, "papertrail"], "env": {"KEY": {}, "SALT": {"generator": "secret"}}}"#;
     check(&[
         (&[EXPRESS, ("app.json", heroku)], &["DYNO", "addons: [redis postgres]", "papertrail", "already: KEY."]),
         (&[EXPRESS, ("app.json", r#"{"expo": {}}"#)], &["!DYNO"]),

@@ -11,7 +11,7 @@ use crate::packets::{self, Band, FLUSH, Update};
 use crate::progress::{self, Outcome, Sideband};
 use crate::repositories::{Contents, Pack, Received, Repositories};
 use crate::summary::serving_commit;
-use crate::{Context, Merge};
+use crate::{Applied, Context};
 use futures::Stream;
 use onward_node::Freshness;
 use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
@@ -78,13 +78,9 @@ impl Push {
         commits.take(INSPECTED_MAX).collect()
     }
 
-    /// Where the app's `onward.yaml` may be, in order of precedence.
-    pub(crate) fn manifest_paths(&self) -> Vec<String> {
-        let directory = self
-            .read(|view| apps::get(view, &self.name))
-            .and_then(|row| row.spec.directory);
-        let nested = directory.map(|directory| format!("{directory}/{MANIFEST}"));
-        nested.into_iter().chain([MANIFEST.to_owned()]).collect()
+    /// The app's subdirectory of the repository.
+    pub(crate) fn directory(&self) -> Option<String> {
+        self.read(|view| apps::get(view, &self.name))?.spec.directory
     }
 
     /// Runs the push in a task, and returns its output for the client. The permit is held until the push has finished.
@@ -404,7 +400,7 @@ impl Push {
     fn configured_by(&self, refs: &Refs, reference: &str) -> Option<apps::App> {
         self.read(|view| apps::get(view, &self.name)).filter(|row| {
             let spec = &row.spec;
-            spec.detect
+            (spec.detect || spec.applies_manifest(&self.name))
                 && spec.delivery.parent.is_none()
                 && spec.source.pushed_to().as_ref() == Some(&self.name)
                 && pushes::runs_ref(spec, refs, reference)
@@ -420,45 +416,20 @@ impl Push {
         contents: Contents,
         sideband: &Sideband,
     ) -> Result<Option<(Spec, Revision)>, String> {
-        let app = &self.name;
-        let Some(row) = self.configured_by(refs, reference) else {
-            return Ok(None);
-        };
-        if contents.has_misnamed_manifest {
-            sideband
-                .write_line(&format!(
-                    "warning: onward.yml is ignored; rename it to {MANIFEST}"
-                ))
-                .await;
-        }
-        let text = contents.manifest.transpose()?;
-        let Merge {
-            spec,
-            changes,
-            warnings,
-        } = self.context.api.merge_manifest(app, &row.spec, text.as_deref())?;
-        for warning in warnings {
-            sideband
-                .write_line(&format!("warning: {MANIFEST}: {warning}"))
-                .await;
-        }
-        let mut before = row.spec;
-        if spec
-            == (Spec {
-                approved_hosts: spec.approved_hosts.clone(),
-                ..before.clone()
-            })
-        {
+        let row = self.configured_by(refs, reference);
+        if !row.is_some_and(|row| row.spec.applies_manifest(&self.name)) {
             return Ok(None);
         }
-        let applied = self.propose(self.set(&spec, row.modified)).await?;
-        sideband.write_line(&format!("{app}: applied {MANIFEST}")).await;
-        for change in changes {
-            sideband.write_line(&format!("{app}:   {change}")).await;
+        let files = contents.files.transpose()?.unwrap_or_default();
+        let mut applied = Applied::default();
+        let api = &self.context.api;
+        let result = api
+            .apply_manifest(self.actor.clone(), &self.name, files, &mut applied)
+            .await;
+        for line in &applied.messages {
+            sideband.write_line(line).await;
         }
-        // A declaration without a manifest would keep the new one.
-        before.repository_manifest.get_or_insert_with(|| "{}".to_owned());
-        Ok(Some((before, applied)))
+        result.map(|()| applied.undo)
     }
 
     fn set(&self, spec: &Spec, expect: Revision) -> Command {

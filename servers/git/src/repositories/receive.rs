@@ -4,7 +4,7 @@
 
 use super::{Contents, IncomingPush, Pack, Received, Repositories, failed};
 use crate::ByteStream;
-use onward_runner_git::{GitCli, GitError, LOCAL_TIMEOUT, TreeSize};
+use onward_runner_git::{Commit, GitCli, GitError, LOCAL_TIMEOUT, TreeSize};
 use onward_statemachine::deployments::apps::{Name, SourceId};
 use onward_statemachine::deployments::pushes;
 use std::fs::{self, File};
@@ -19,7 +19,6 @@ const PACKS_MAX: usize = 50;
 /// A pack without objects: its head and its checksum (gitformat-pack(5)).
 const EMPTY_PACK_BYTES: u64 = 32;
 const PACKAGE_JSON_BYTES_MAX: usize = 256 << 10;
-const MANIFEST_BYTES_MAX: usize = 128 << 10;
 
 /// A node's copy of a repository, with the objects of one push in a directory of their own.
 struct Quarantine<'a> {
@@ -58,15 +57,12 @@ impl Repositories {
         for commit in quarantine.commits(&push.tips, push.is_shallow).await? {
             if received.commits.insert(commit.clone()) && push.deployed.contains(&commit) {
                 let mut contents = quarantine.inspect(&commit, push.names).await?;
-                contents.manifest = quarantine.manifest(&commit, &push.manifest_paths).await?;
-                if contents.manifest.is_none() {
-                    let misnamed = push
-                        .manifest_paths
-                        .iter()
-                        .map(|path| Path::new(path).with_extension("yml"));
-                    let misnamed = Vec::from_iter(misnamed.map(|path| path.display().to_string()));
-                    contents.has_misnamed_manifest = quarantine.manifest(&commit, &misnamed).await?.is_some();
-                }
+                let reader = Commit {
+                    git: &self.git,
+                    command: &|| quarantine.command(),
+                    id: &commit,
+                };
+                contents.files = Some(reader.source_files(push.directory.as_deref()).await?);
                 received.contents.insert(commit, contents);
             }
         }
@@ -167,51 +163,6 @@ impl Quarantine<'_> {
             contents.package_json = json.await.unwrap_or_default();
         }
         Ok(contents)
-    }
-
-    /// Reads the first of these files that a commit has.
-    async fn manifest(
-        &self,
-        commit: &SourceId,
-        paths: &[String],
-    ) -> Result<Option<Result<String, String>>, GitError> {
-        for path in paths {
-            let mut list = self.command();
-            list.args([
-                "--literal-pathspecs",
-                "ls-tree",
-                "--long",
-                commit.as_str(),
-                "--",
-                path,
-            ]);
-            let listing = self.git.run("ls-tree", LOCAL_TIMEOUT, None, list).await?;
-            let listing = String::from_utf8_lossy(&listing);
-            let [mode, _, object, size, ..] = Vec::from_iter(listing.split_whitespace())[..] else {
-                continue;
-            };
-            if !mode.starts_with("100") {
-                return Ok(Some(Err(
-                    "must be a regular file, not a link or a directory".to_owned()
-                )));
-            }
-            if !size.parse().is_ok_and(|size: usize| size <= MANIFEST_BYTES_MAX) {
-                return Ok(Some(Err(format!(
-                    "the file is too large: {size} bytes (maximum {MANIFEST_BYTES_MAX})"
-                ))));
-            }
-            let mut read = self.command();
-            read.args(["cat-file", "blob", object]);
-            let bytes = self
-                .git
-                .run_limited("cat-file", LOCAL_TIMEOUT, None, read, MANIFEST_BYTES_MAX)
-                .await?;
-            let text = String::from_utf8(bytes).ok().filter(|text| !text.contains('\0'));
-            return Ok(Some(text.ok_or_else(|| {
-                "the file is not UTF-8 text (Windows editors may use UTF-16); save it as UTF-8".to_owned()
-            })));
-        }
-        Ok(None)
     }
 
     /// Writes one pack with all objects, old and new.

@@ -1,6 +1,7 @@
 //! The input and the result of receiving a pack.
 
 use crate::ByteStream;
+use onward_node::SourceFiles;
 use onward_statemachine::deployments::apps::SourceId;
 use onward_statemachine::files::Digest;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,8 +24,8 @@ pub(crate) struct IncomingPush {
     pub(crate) deployed: BTreeSet<SourceId>,
     /// The names to look for at the top of those trees.
     pub(crate) names: &'static [&'static str],
-    /// Where to look for `onward.yaml` in those trees, in order of precedence.
-    pub(crate) manifest_paths: Vec<String>,
+    /// The app's subdirectory of those trees.
+    pub(crate) directory: Option<String>,
     /// The bytes that are left of the quota for files, if there is one.
     pub(crate) quota_left: Option<u64>,
     /// Whether the client's clone lacks older history.
@@ -38,10 +39,8 @@ pub(crate) struct Contents {
     pub(crate) names: BTreeSet<String>,
     /// Empty if the file is missing or too large.
     pub(crate) package_json: Vec<u8>,
-    /// The text of `onward.yaml`, or why it cannot be read.
-    pub(crate) manifest: Option<Result<String, String>>,
-    /// Whether the commit has `onward.yml` instead.
-    pub(crate) has_misnamed_manifest: bool,
+    /// The files that configure the app, or why `onward.yaml` cannot be read.
+    pub(crate) files: Option<Result<SourceFiles, String>>,
 }
 
 /// What came with a push.

@@ -100,7 +100,11 @@ impl Spec {
             ),
             (
                 *self.container.options != super::ContainerOptions::default(),
-                "does not support the `container` field",
+                if self.container.options.require_container() {
+                    "does not support the `container` field"
+                } else {
+                    "does not support the `files` field"
+                },
             ),
             (
                 self.container.volumes.values().any(|path| !path.starts_with('/')),
@@ -260,7 +264,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
         );
     }
     check_volumes(spec, level)?;
-    super::options::check(spec)?;
+    super::options::check(spec, level)?;
     check_ports(spec)?;
     let is_limited = spec.container.memory_mib.or(spec.container.cpu_milli).is_some();
     if is_limited && !spec.may_be_contained() && level < PROCESSES_FEATURE_LEVEL {

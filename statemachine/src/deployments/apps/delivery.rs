@@ -194,6 +194,17 @@ impl Spec {
             .unwrap_or(self.source.pushed_to().is_some())
     }
 
+    /// Whether a deploy first applies the `onward.yaml` of its source. By default, only a push does, and only with detection.
+    pub fn applies_manifest(&self, app: &Name) -> bool {
+        let is_pushed = self.source.pushed_to().as_ref() == Some(app);
+        self.delivery.parent.is_none() && self.apply_manifest.unwrap_or(self.detect && is_pushed)
+    }
+
+    /// Whether such a deploy reads that file from another Git server.
+    pub fn fetches_manifest(&self, app: &Name) -> bool {
+        self.applies_manifest(app) && self.source.repository().is_some() && self.source.pushed_to().is_none()
+    }
+
     /// Whether a push to its repository may concern it.
     pub fn watches(&self) -> bool {
         self.follows() || self.delivery.previews.is_some()
@@ -288,6 +299,7 @@ impl Spec {
             spec.jobs.retain(|name, _| jobs.contains(name));
         }
         spec.repository_manifest = None;
+        spec.apply_manifest = None;
         spec.container.options.remove_uninherited();
         (spec.ports, spec.paused) = (BTreeMap::new(), false);
         *spec.delivery = Delivery {

@@ -4,7 +4,7 @@
 //! [`Detection`] records which fields were filled in, so that the declaration can be recovered.
 
 use super::container::{self, refuse};
-use super::{PATH_BYTES_MAX, Refusal, Site, Spec};
+use super::{COMMAND_BYTES_MAX, Name, PATH_BYTES_MAX, Refusal, Site, Spec};
 use crate::core::check_length;
 use crate::deployments::builds::Plan;
 use crate::log::system::FEATURE_LEVEL_MAX;
@@ -14,6 +14,7 @@ use std::collections::BTreeMap;
 /// The variable among the inputs of a build that names the app's subdirectory of the source.
 pub const DIRECTORY: &str = "ONWARD_DIRECTORY";
 const SYSTEM_PACKAGES_MAX: usize = 64;
+const LANGUAGES: [&str; 6] = ["python", "node", "go", "rust", "ruby", "php"];
 
 /// What a node detected in the source of a release. Fields that the app declares are `None`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +90,57 @@ impl Spec {
     }
 }
 
-pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+fn check_overrides(spec: &Spec) -> Result<(), Refusal> {
+    for (field, is_set) in [
+        ("runtime", !spec.runtime.is_empty()),
+        ("install", spec.install.is_some()),
+    ] {
+        if is_set && (!spec.detect || spec.container.dockerfile.is_some()) {
+            return refuse(
+                field,
+                "requires `detect: true`, and does not apply to a Dockerfile",
+            );
+        }
+    }
+    if let Some(command) = &spec.install {
+        check_length("install", command, COMMAND_BYTES_MAX)?;
+        if command.contains('\0') {
+            return refuse("install", "must not contain a NUL character");
+        }
+    }
+    for (language, version) in &spec.runtime {
+        let is_version = version.split('.').count() <= 3
+            && version
+                .split('.')
+                .all(|part| (1..=4).contains(&part.len()) && part.bytes().all(|it| it.is_ascii_digit()));
+        if !LANGUAGES.contains(&language.as_str()) || !is_version {
+            let rule = format!(
+                "expected a language ({}) with a version number, such as `python: 3.12`",
+                LANGUAGES.join(", ")
+            );
+            return refuse("runtime", &rule);
+        }
+    }
+    if !spec.runtime.is_empty() && spec.container.base_image.is_some() {
+        return refuse(
+            "runtime",
+            "cannot be combined with `base_image`, which provides the language",
+        );
+    }
+    Ok(())
+}
+
+pub(super) fn check(name: &Name, spec: &Spec) -> Result<(), Refusal> {
+    check_overrides(spec)?;
+    let is_of_other_app = spec.source.pushed_to().is_some_and(|other| other != *name);
+    if spec.apply_manifest == Some(true)
+        && (spec.source.image().is_some() || is_of_other_app || spec.service.is_some())
+    {
+        return refuse(
+            "apply_manifest",
+            "requires an app with its own repository or archive; remove it",
+        );
+    }
     if spec.source.image().is_some() && (spec.detect || spec.directory.is_some()) {
         let field = if spec.detect { "detect" } else { "directory" };
         return refuse(

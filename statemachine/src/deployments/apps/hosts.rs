@@ -285,6 +285,21 @@ impl<'a> Hosts<'a> {
     }
 }
 
+/// The refusal that a caller with `grants` would get for the new routes of `spec`.
+pub fn host_refusal(
+    view: &dyn View,
+    grants: &Grants,
+    name: &Name,
+    stored: &Spec,
+    spec: &Spec,
+) -> Result<Option<Refusal>, Fault> {
+    match Hosts::read(view)?.claim(grants, name, Some(stored), &mut spec.clone()) {
+        Ok(()) => Ok(None),
+        Err(Stop::Refuse(refusal)) => Ok(Some(refusal)),
+        Err(Stop::Fault(fault)) => Err(fault),
+    }
+}
+
 /// The hosts of an app that are neither within `domains` nor below `ingress.domain`.
 pub(crate) fn hosts_outside(
     view: &dyn View,

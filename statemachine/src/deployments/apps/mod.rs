@@ -56,6 +56,7 @@ pub(crate) use event::evolve;
 pub(crate) use family::rederived;
 pub use fields::Effect;
 pub use groups::{GROUPS_FEATURE_LEVEL, Lifecycle, Restart, Service, data_owner, members};
+pub use hosts::host_refusal;
 pub(crate) use hosts::{foreign_owner, hosts_outside, own_routes};
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use options::{ContainerOptions, Content, HealthCommand, Mount};

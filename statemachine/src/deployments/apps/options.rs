@@ -3,10 +3,12 @@
 use super::container::{is_absolute_path, is_relative_path, refuse};
 use super::{COMMAND_BYTES_MAX, PORTS_MAX, Refusal, Spec};
 use crate::core::{check_label, check_length};
+use crate::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
 use crate::files::{self, Digest};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::path::Path;
 
 /// The maximum number of entries in each map of [`ContainerOptions`].
 const ENTRIES_MAX: usize = 64;
@@ -28,7 +30,7 @@ pub struct ContainerOptions {
     pub dropped_capabilities: BTreeSet<String>,
     pub extra_hosts: BTreeMap<String, IpAddr>,
     pub health_command: Option<HealthCommand>,
-    /// By path in the container.
+    /// By path in the container. From feature level 13 on, a relative path is one of the app's [files](Self::files).
     pub mounts: BTreeMap<String, Mount>,
     /// The size in MiB, by path in the container.
     pub tmpfs: BTreeMap<String, u32>,
@@ -79,6 +81,18 @@ impl Mount {
 }
 
 impl ContainerOptions {
+    /// The mounts in the app's working directory, which need no container.
+    pub fn files(&self) -> impl Iterator<Item = (&String, &Mount)> {
+        self.mounts.iter().filter(|(path, _)| is_relative_path(path))
+    }
+
+    /// Whether it has anything besides [`Self::files`].
+    pub fn require_container(&self) -> bool {
+        let mut others = self.clone();
+        others.mounts.retain(|path, _| !is_relative_path(path));
+        others != ContainerOptions::default()
+    }
+
     /// The paths and placeholders that refer to secrets, each with the name of its secret.
     pub fn secrets(&self) -> impl Iterator<Item = (&str, &str)> {
         let mounted = self
@@ -106,7 +120,7 @@ impl ContainerOptions {
     }
 }
 
-pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
+pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     if let Some(target) = &spec.container.target {
         check_name("target", target)?;
         if spec.container.dockerfile.is_none() && !spec.needs_detection() {
@@ -117,7 +131,11 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     if *options == ContainerOptions::default() {
         return Ok(());
     }
-    if !spec.may_be_contained() || spec.site.is_some() {
+    let has_only_files = level >= SAFEGUARDS_FEATURE_LEVEL && !options.require_container();
+    if has_only_files && spec.site.is_some() {
+        return refuse("files", "does not apply to a static site");
+    }
+    if !has_only_files && (!spec.may_be_contained() || spec.site.is_some()) {
         return refuse("container", "requires an app that runs in a container");
     }
     for (field, count, max) in [
@@ -194,7 +212,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
         );
     }
     check_commands(spec, options)?;
-    check_mounts(spec, options)
+    check_mounts(spec, options, level)
 }
 
 pub(super) fn check_name(field: &str, name: &str) -> Result<(), Refusal> {
@@ -239,9 +257,31 @@ fn check_commands(spec: &Spec, options: &ContainerOptions) -> Result<(), Refusal
     Ok(())
 }
 
-fn check_mounts(spec: &Spec, options: &ContainerOptions) -> Result<(), Refusal> {
+fn check_file(spec: &Spec, path: &str, mount: &Mount) -> Result<(), Refusal> {
+    let field = format!("files.{path}");
+    if mount.volume.is_some() || !matches!(mount.content, Some(Content::Secret(_) | Content::Text(_))) {
+        return refuse(&field, "requires either `text` or `secret`");
+    }
+    let mut volumes = spec.container.volumes.iter();
+    match volumes
+        .find(|(_, volume)| Path::new(path).starts_with(volume) || Path::new(volume).starts_with(path))
+    {
+        Some((name, _)) => refuse(
+            &field,
+            &format!("overlaps volume `{name}`; choose a path outside of it"),
+        ),
+        None => Ok(()),
+    }
+}
+
+fn check_mounts(spec: &Spec, options: &ContainerOptions, level: u32) -> Result<(), Refusal> {
+    let is_file = |path: &str| level >= SAFEGUARDS_FEATURE_LEVEL && is_relative_path(path);
+    for (path, mount) in options.mounts.iter().filter(|(path, _)| is_file(path)) {
+        check_file(spec, path, mount)?;
+    }
     let mut paths = BTreeSet::from_iter(spec.container.volumes.values());
-    for path in options.mounts.keys().chain(options.tmpfs.keys()) {
+    let mounted = options.mounts.keys().filter(|path| !is_file(path));
+    for path in mounted.chain(options.tmpfs.keys()) {
         let is_data_directory = path == "/data" && spec.service.is_none();
         if !is_absolute_path(path) || is_data_directory || !paths.insert(path) {
             let rule = format!(

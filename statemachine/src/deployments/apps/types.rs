@@ -173,6 +173,12 @@ fields! {
         pub compose: Vec<String> => Live,
         /// For a group, the volume that each `name` in its Compose files stands for.
         pub volume_names: BTreeMap<String, String> => Live,
+        /// The version of each language, which replaces the one that the source requests.
+        pub runtime: BTreeMap<String, String> => Build,
+        /// Shell text that replaces the detected installation of dependencies.
+        pub install: Option<String> => Build,
+        /// See [`Spec::applies_manifest`].
+        pub apply_manifest: Option<bool> => Live,
     }
 }
 
@@ -225,6 +231,9 @@ impl Spec {
             service: None,
             compose: Vec::new(),
             volume_names: BTreeMap::new(),
+            runtime: BTreeMap::new(),
+            install: None,
+            apply_manifest: None,
         }
     }
 

@@ -38,7 +38,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     container::check(spec, level)?;
     site::check(spec)?;
     super::groups::check(spec)?;
-    super::detection::check(spec)?;
+    super::detection::check(app, spec)?;
     check_needs(spec, level)?;
     check_placement(&spec.placement)?;
     if !(1..=scaling::replicas_max(level)).contains(&spec.replicas) {

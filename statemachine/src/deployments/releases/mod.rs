@@ -15,7 +15,7 @@ pub(crate) use check::check;
 pub use command::{Command, Refusal, decide};
 pub use event::Event;
 pub(crate) use event::evolve;
-pub(crate) use query::secrets_of;
+pub use query::secrets_of;
 pub use query::{get, list, newest};
 pub(crate) use types::TABLES;
 pub use types::*;

@@ -16,7 +16,7 @@ pub fn newest(view: &dyn View, app: &Name) -> Result<Option<(Number, Release)>, 
 }
 
 /// The secrets that an app is given, by its declaration or by a release that it can run again.
-pub(crate) fn secrets_of(view: &dyn View, app: &Name) -> Result<BTreeSet<String>, Fault> {
+pub fn secrets_of(view: &dyn View, app: &Name) -> Result<BTreeSet<String>, Fault> {
     let names = |spec: &Spec| -> Vec<String> { spec.secrets().map(|(_, name)| name.to_owned()).collect() };
     let mut found = BTreeSet::new();
     found.extend(apps::get(view, app)?.iter().flat_map(|app| names(&app.spec)));

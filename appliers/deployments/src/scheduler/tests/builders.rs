@@ -94,6 +94,24 @@ fn an_existing_release_needs_no_builder() {
 }
 
 #[test]
+fn an_agent_of_the_last_release_gets_no_app_whose_fields_it_would_ignore() {
+    let mut earlier = agent(true);
+    earlier.registration.as_mut().expect("it has connected").version = "0.3.0".into();
+    let nodes = Nodes {
+        agents: BTreeMap::from([(NodeId(1001), earlier), (NodeId(1002), agent(true))]).into(),
+        ..Nodes::default()
+    };
+    let app = App {
+        needs_level_13_agent: true,
+        ..serving(1002)
+    };
+    assert_eq!(
+        [1001, 1002].map(|node| nodes.is_outdated_for(NodeId(node), &app)),
+        [true, false]
+    );
+}
+
+#[test]
 fn an_outdated_agent_gets_no_work_that_would_lose_data() {
     let mut outdated = agent(true);
     outdated.registration.as_mut().expect("it has connected").version = "0.2.0".into();

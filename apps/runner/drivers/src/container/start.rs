@@ -277,13 +277,10 @@ impl ContainerDriver {
         }
         let env = Vec::from_iter(env.iter().map(|(variable, value)| format!("{variable}={value}")));
         binds.extend(self.volumes(app, order, config).await?);
-        binds.extend(
-            order
-                .setup
-                .files
-                .iter()
-                .map(|(path, file)| Bind::new(file, path, true)),
-        );
+        let home = std::path::Path::new("/").join(config.working_dir.as_deref().unwrap_or_default());
+        for (path, file) in &order.setup.files {
+            binds.push(Bind::new(file, &home.join(path).to_string_lossy(), true));
+        }
         // Only a bind in text has SELinux label its folder (`z`), and no colon fits into one.
         let (mounts, binds): (Vec<_>, Vec<_>) = binds
             .into_iter()

@@ -43,12 +43,13 @@ impl Driver for ProcessDriver {
                 tree,
                 path,
                 volumes,
+                files,
                 address,
             } = &order.program
             else {
                 return Err(DriverError::Unsupported(order.program.kind()));
             };
-            self.prepare(&order, tree, volumes.clone()).await?;
+            self.prepare(&order, tree, volumes.clone(), files.clone()).await?;
             self.start_now(&order, run, path, *address)
         })
     }

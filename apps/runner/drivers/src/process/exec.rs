@@ -9,7 +9,7 @@ use nix::sys::signal::Signal;
 use onward_node::{CommandEvent, Input, RunningCommand, Terminal};
 use onward_runner_host::data::{AddedVolumes, UnsavedFiles};
 use onward_runner_host::environment;
-use onward_runner_host::files::{copy_tree, remove_tree};
+use onward_runner_host::files::{copy_tree, remove_tree, write_below};
 use onward_runner_host::launch::{self, Launch};
 use onward_runner_host::marks::{COMMAND as MARK, Mark, Scan};
 use onward_runner_host::pipe::{Ends, pipe};
@@ -99,12 +99,17 @@ impl ProcessDriver {
             ExecTarget::Alone {
                 app,
                 release,
-                program: Program::Tree {
-                    tree, path, volumes, ..
-                },
+                program:
+                    Program::Tree {
+                        tree,
+                        path,
+                        volumes,
+                        files,
+                        ..
+                    },
                 env,
             } => {
-                self.alone(&app, release, (&tree, volumes), &path, env, &exec.user)
+                self.alone(&app, release, (&tree, volumes, files), &path, env, &exec.user)
                     .await?
             }
             ExecTarget::Alone {
@@ -113,8 +118,15 @@ impl ProcessDriver {
                 program: Program::Site { tree, .. },
                 env,
             } => {
-                self.alone(&app, release, (&tree, BTreeMap::new()), &[], env, &exec.user)
-                    .await?
+                self.alone(
+                    &app,
+                    release,
+                    (&tree, BTreeMap::new(), BTreeMap::new()),
+                    &[],
+                    env,
+                    &exec.user,
+                )
+                .await?
             }
             ExecTarget::Alone { program, .. } => return Err(DriverError::Unsupported(program.kind())),
         };
@@ -179,7 +191,11 @@ impl ProcessDriver {
         &self,
         app: &Name,
         release: releases::Number,
-        (tree, volumes): (&Path, BTreeMap<String, String>),
+        (tree, volumes, files): (
+            &Path,
+            BTreeMap<String, String>,
+            BTreeMap<String, onward_node::Unsealed>,
+        ),
         path: &[PathBuf],
         env: BTreeMap<String, String>,
         user: &User,
@@ -216,6 +232,9 @@ impl ProcessDriver {
         let made = tokio::task::spawn_blocking(move || {
             user.make_way(&instances, &scratch)?;
             copy_tree(&source, &folder)?;
+            for (path, content) in &files {
+                write_below(&folder, path, &content.0)?;
+            }
             for (name, path) in &volumes {
                 store.link_volume(&app, &user, name, (&folder, path), None)?;
             }

@@ -4,8 +4,9 @@
 use super::{POLL, ProcessDriver, signal};
 use crate::{DriverError, InstanceId, Order, Status, local};
 use nix::sys::signal::Signal;
+use onward_node::Unsealed;
 use onward_runner_host::data::Store;
-use onward_runner_host::files::{copy_tree, remove_tree};
+use onward_runner_host::files::{copy_tree, remove_tree, write_below};
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::marks::Scan;
 use onward_runner_host::processes;
@@ -27,6 +28,7 @@ impl ProcessDriver {
         order: &Order,
         tree: &Path,
         volumes: BTreeMap<String, String>,
+        files: BTreeMap<String, Unsealed>,
     ) -> Result<(), DriverError> {
         if self.record(&order.id).is_some_and(|record| record.pid.is_some()) {
             return Ok(());
@@ -47,6 +49,9 @@ impl ProcessDriver {
             }
             user.make_way(&instances, &home)?;
             copy_tree(&source, &folder)?;
+            for (path, content) in &files {
+                write_below(&folder, path, &content.0)?;
+            }
             let build = source.file_name().unwrap_or_default().to_string_lossy();
             for (name, path) in &volumes {
                 store.link_volume(&app, &user, name, (&folder, path), Some(&build))?;

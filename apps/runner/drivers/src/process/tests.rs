@@ -44,6 +44,7 @@ impl Bed {
                 created: Revision(ordinal + 100),
             },
             program: Program::Tree {
+                files: BTreeMap::new(),
                 volumes: Default::default(),
                 path: Vec::new(),
                 run: run.to_owned(),

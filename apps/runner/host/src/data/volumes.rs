@@ -1,7 +1,7 @@
 //! What volumes need besides a mount: links for apps outside containers, and the list of a group's services.
 
 use super::Store;
-use crate::files::{copy_tree, open, pinned, remove_tree, write_durably};
+use crate::files::{copy_tree, open, parent_below, pinned, remove_tree, write_durably};
 use crate::user::User;
 use nix::fcntl::OFlag;
 use onward_statemachine::deployments::apps::Name;
@@ -51,14 +51,7 @@ impl Store {
     ) -> io::Result<()> {
         let _alone = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
         let volume = std::path::absolute(self.make_reachable(app, user)?.join(name))?;
-        let (parents, last) = path.rsplit_once('/').unwrap_or(("", path));
-        let mut parent = open(tree, OFlag::O_DIRECTORY)?;
-        for part in parents.split_terminator('/') {
-            let next = pinned(&parent).join(part);
-            // It usually exists.
-            let _ = fs::create_dir(&next);
-            parent = open(&next, OFlag::O_DIRECTORY)?;
-        }
+        let (parent, last) = parent_below(tree, path)?;
         let link = pinned(&parent).join(last);
         let built = fs::symlink_metadata(&link).ok();
         if built.as_ref().is_some_and(fs::Metadata::is_file) {

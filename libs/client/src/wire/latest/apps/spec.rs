@@ -176,8 +176,8 @@ pub struct Spec {
     /// apps. Default: all apps.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses: Option<BTreeSet<String>>,
-    /// Whether each deploy detects the language, runtime version, build steps and start command from the source, and
-    /// each push reads `onward.yaml`. Fields that the app sets take precedence. Default: `false`; `true` for apps that
+    /// Whether each deploy detects the language, runtime version, build steps and start command from the source.
+    /// Fields that the app sets take precedence. Default: `false`; `true` for apps that
     /// a push or `onward app init` creates.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detect: bool,
@@ -223,6 +223,43 @@ pub struct Spec {
     /// For a group, the volume that each `name` in its Compose files stands for. Onward maintains this field.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volume_names: BTreeMap<String, String>,
+    /// The version of each language, such as `python: 3.12`, instead of the one that the source requests. The languages are
+    /// `python`, `node`, `go`, `rust`, `ruby` and `php`. Requires `detect`.
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "text::map"
+    )]
+    pub runtime: BTreeMap<String, String>,
+    /// The shell command that installs the dependencies, instead of the detected package manager. Requires `detect`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub install: Option<String>,
+    /// Files that each replica and command gets, keyed by their path in the app's working directory. They replace the
+    /// source's files, and need no container. The build does not get them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub files: BTreeMap<String, File>,
+    /// Only in `onward.yaml`: variables to set to a random secret, as a map of name to the number of hexadecimal digits (16 to
+    /// 255). A variable that the app already has keeps its value. Maximum: 16 variables.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub generate: BTreeMap<String, u8>,
+    /// Whether each deploy first applies the `onward.yaml` in the source. Default: only a push to the cluster does, if
+    /// `detect` is set. `onward app create --repository` and the first deploy of a directory set this field.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub apply_manifest: Option<bool>,
+}
+
+/// The content of a file: either `text` or `secret`. Later versions may add fields.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = AppFile)]
+pub struct File {
+    /// The content. Maximum: 128 KiB for all files and mounts.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub text: Option<String>,
+    /// The name of a secret that has the content.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secret: Option<String>,
 }
 
 impl Spec {
@@ -313,6 +350,11 @@ impl Default for Spec {
             service: None,
             compose: Vec::new(),
             volume_names: BTreeMap::new(),
+            runtime: BTreeMap::new(),
+            install: None,
+            files: BTreeMap::new(),
+            generate: BTreeMap::new(),
+            apply_manifest: None,
         }
     }
 }

@@ -1,37 +1,40 @@
-//! Merges the `onward.yaml` of a pushed commit into the declaration of its app.
+//! Merges the `onward.yaml` of a deploy into the declaration of its app.
 //!
 //! The merge is three-way: the declaration, the file that was applied last, and the new file. A field that the file changes wins,
 //! and one that it stops setting returns to its default. Other fields keep their values. Variables, secrets and replica counts are different: once somebody has
 //! changed one outside of the file, the file no longer affects it. A missing or ignored file changes nothing.
 
+use super::changes::differences;
 use crate::convert::{Convert, ConvertFrom};
-use crate::manifest::compare;
 use crate::wire::Invalid;
 use crate::wire::latest::apps::Spec;
-use crate::wire::manifest::Difference;
 use onward_api_client::yaml;
-use onward_servers_git::Merge;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::teams;
 use serde_json::{Map, Value};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-type Fields = Map<String, Value>;
+pub(super) type Fields = Map<String, Value>;
 
 /// Maps of variables. In each pair, a variable is either plain or a secret.
-const VARIABLES: [[&str; 2]; 2] = [["env", "secrets"], ["build_env", "build_secrets"]];
+pub(super) const VARIABLES: [[&str; 2]; 2] = [["env", "secrets"], ["build_env", "build_secrets"]];
 const COUNTS: [&str; 2] = ["replicas", "every_node"];
 /// Objects whose fields are merged one by one. Others, such as `health`, are replaced as a whole.
 const NESTED: [&str; 4] = ["processes", "environments", "previews", "push"];
 /// The push determines where the code comes from.
 const SOURCES: [&str; 3] = ["source", "image", "archive"];
-/// Longer values are shortened in the list of changes.
-const VALUE_CHARS_MAX: usize = 100;
+
+pub(super) struct Merge {
+    pub(super) spec: apps::Spec,
+    pub(super) warnings: Vec<String>,
+    /// The file's `generate`, which is not part of a declaration.
+    pub(super) generate: BTreeMap<String, u8>,
+}
 
 /// The fields that a change of the file replaces.
-pub(super) fn owned_fields(spec: &apps::Spec) -> Vec<String> {
+pub(crate) fn owned_fields(app: &Name, spec: &apps::Spec) -> Vec<String> {
     let mut fields = Vec::new();
-    if spec.detect {
+    if spec.applies_manifest(app) {
         collect_owned(&last_applied(spec), "", &mut fields);
     }
     fields
@@ -54,21 +57,31 @@ fn last_applied(spec: &apps::Spec) -> Fields {
 }
 
 /// The names by which the file may refer to its app and to other objects.
-pub(crate) struct Names<'a> {
-    pub(crate) app: &'a Name,
-    pub(crate) team: &'a str,
+pub(super) struct Names<'a> {
+    pub(super) app: &'a Name,
+    pub(super) team: &'a str,
     /// Gives a declaration the stored names of the objects that it refers to.
-    pub(crate) resolve: &'a dyn Fn(&mut Value),
+    pub(super) resolve: &'a dyn Fn(&mut Value),
 }
 
-/// The result of a push whose commit has `text` as its `onward.yaml`.
-pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
+/// The result of deploying a source that has `text` as its `onward.yaml`.
+pub(super) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) -> Result<Merge, String> {
     let mut warnings = Vec::new();
     let mut last = last_applied(stored);
-    let file = match text {
+    let mut file = match text {
         Some(text) => select(names, text, &mut warnings)?,
         None => None,
     };
+    let mut generate = BTreeMap::new();
+    if let Some(file) = &mut file {
+        generate = file
+            .remove("generate")
+            .map_or(Ok(generate), |it| yaml::read(&it))?;
+        // One file may serve both pushes and uploads.
+        if stored.source.archive().is_some() {
+            file.retain(|field, _| !["push", "previews"].contains(&field.as_str()));
+        }
+    }
     if file.is_none() && !last.is_empty() {
         let cause = if text.is_some() {
             ""
@@ -77,25 +90,29 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         };
         warnings.push(format!(
             "{cause}the app keeps its configuration; to reset the fields that the file had set, \
-             push it with `spec: {{}}`"
+             deploy it with `spec: {{}}`"
         ));
     }
     let Some(file) = file.filter(|file| !file.is_empty() || !last.is_empty()) else {
         return Ok(Merge {
             spec: stored.clone(),
-            changes: Vec::new(),
             warnings,
+            generate,
         });
     };
     warnings.extend(keep_auth(stored, &mut last, &file));
     let merged_by = |unchanged| {
         let mut fields = fields_of(&Spec::convert_from(stored.clone()));
         merge_fields(&mut fields, (&last, &file), "", unchanged);
-        // Without it, no later push would be read.
+        // Unlike in other manifests, detection is on by default. Without these two fields, no later deploy would read the file.
+        let detects = stored.detect || last.contains_key("detect");
         fields.insert(
             "detect".to_owned(),
-            file.get("detect").cloned().unwrap_or(true.into()),
+            file.get("detect").cloned().unwrap_or(detects.into()),
         );
+        if !file.contains_key("apply_manifest") && stored.apply_manifest == Some(true) {
+            fields.insert("apply_manifest".to_owned(), true.into());
+        }
         yaml::read::<Spec>(&Value::Object(fields))
     };
     let merged = merged_by(Unchanged::Kept)?;
@@ -111,21 +128,25 @@ pub(crate) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         .try_convert()
         .map_err(|invalid: Invalid| invalid.to_string())?;
     if let Some(Ok(reset)) = merged_by(Unchanged::Reset).ok().map(Convert::try_convert) {
-        warnings.extend(differences(&reset, &merged).into_iter().map(|it| {
-            format!(
-                "`{}` was changed outside of the file, and keeps that value",
-                it.field
-            )
-        }));
+        warnings.extend(
+            differences(&reset, &merged)
+                .into_iter()
+                .map(|it| match it.field.as_str() {
+                    "routes" => {
+                        "the app also keeps the routes that were changed outside of the file".to_owned()
+                    }
+                    field => format!("`{field}` was changed outside of the file, and keeps that value"),
+                }),
+        );
     }
     let volumes = stored.container.volumes.keys();
     let removed = volumes.filter(|name| !merged.container.volumes.contains_key(*name));
     warnings.extend(removed.map(|name| Spec::removed_volume_warning(name)));
     merged.repository_manifest = Some(Value::Object(file).to_string());
     Ok(Merge {
-        changes: changes(stored, &merged),
         spec: merged,
         warnings,
+        generate,
     })
 }
 
@@ -196,53 +217,7 @@ pub(crate) fn check_generated_ports(
     }
 }
 
-/// One line for each field that differs.
-fn changes(before: &apps::Spec, after: &apps::Spec) -> Vec<String> {
-    differences(before, after).iter().flat_map(describe).collect()
-}
-
-fn differences(before: &apps::Spec, after: &apps::Spec) -> Vec<Difference> {
-    let [before, after] =
-        [before, after].map(|spec| Value::Object(fields_of(&Spec::convert_from(spec.clone()))));
-    let mut differences = Vec::new();
-    compare(String::new(), Some(&before), Some(&after), &mut differences);
-    differences
-}
-
-/// The values of variables are left out, because the output of a push often ends up in a CI log.
-fn describe(difference: &Difference) -> Vec<String> {
-    let Difference { field, from, to, .. } = difference;
-    // An object that is new or gone as a whole may contain variables, so it is listed field by field.
-    if let Some(fields) = from.as_object().or(to.as_object())
-        && !fields.is_empty()
-    {
-        let empty = Value::Object(Fields::new());
-        let [from, to] = [from, to].map(|side| if side.is_object() { side } else { &empty });
-        let mut inner = Vec::new();
-        compare(field.clone(), Some(from), Some(to), &mut inner);
-        return inner.iter().flat_map(describe).collect();
-    }
-    let is_variable = field
-        .split('.')
-        .any(|name| VARIABLES.as_flattened().contains(&name));
-    let (verb, values) = match (from, to) {
-        (Value::Null, to) => ("set", format!(": {}", shorten(to))),
-        (from, Value::Null) => ("removed", format!(" (was {})", shorten(from))),
-        (from, to) => ("changed", format!(": {} -> {}", shorten(from), shorten(to))),
-    };
-    let values = if is_variable { "" } else { &values };
-    vec![format!("{verb} {field}{values}")]
-}
-
-fn shorten(value: &Value) -> String {
-    let text = value.to_string();
-    match text.char_indices().nth(VALUE_CHARS_MAX) {
-        Some((end, _)) => format!("{}...", &text[..end]),
-        None => text,
-    }
-}
-
-fn fields_of(spec: &Spec) -> Fields {
+pub(super) fn fields_of(spec: &Spec) -> Fields {
     match serde_json::to_value(spec) {
         Ok(Value::Object(fields)) => fields,
         _ => unreachable!("a declaration is a JSON object"),
@@ -298,7 +273,7 @@ fn select(names: &Names<'_>, text: &str, warnings: &mut Vec<String>) -> Result<O
     for field in SOURCES {
         if file.remove(field).is_some() {
             warnings.push(format!(
-                "`{field}` is ignored, because the push provides the source"
+                "`{field}` is ignored, because the deploy provides the source"
             ));
         }
     }
@@ -529,7 +504,10 @@ mod tests {
             &created(),
             "{run: a, before: migrate, processes: {mail: {run: m}}}",
         );
-        assert_eq!(owned_fields(&spec), ["before", "processes.mail.run", "run"]);
+        assert_eq!(
+            owned_fields(&Name("shop".to_owned()), &spec),
+            ["before", "processes.mail.run", "run"]
+        );
         spec.run = "changed".to_owned();
         spec.log_requests = true;
         let spec = push(&spec, "{run: b}");
