@@ -6,6 +6,7 @@ mod files;
 mod hooks;
 mod limits;
 mod manifests;
+mod package_managers;
 mod php;
 mod previews;
 mod reports;

@@ -54,6 +54,16 @@ fn commands(reports: Vec<(NodeId, InstanceReport)>, can_batch: bool) -> Vec<Comm
     let mut launches: BTreeMap<Name, Vec<LaunchReport>> = BTreeMap::new();
     let mut endings: BTreeMap<Name, Vec<EndReport>> = BTreeMap::new();
     for (node, report) in reports {
+        let mut end = |id: onward_runner_drivers::InstanceId, ending, reason| {
+            let app = Name(bounded(id.app.0, ADDRESS_BYTES_MAX));
+            endings.entry(app).or_default().push(EndReport {
+                release: id.release,
+                ordinal: id.ordinal,
+                node,
+                ending,
+                reason: bounded(reason, REASON_BYTES_MAX),
+            });
+        };
         match report {
             InstanceReport::Launched { id, result } if can_batch => {
                 let result = match result {
@@ -76,26 +86,13 @@ fn commands(reports: Vec<(NodeId, InstanceReport)>, can_batch: bool) -> Vec<Comm
                     });
             }
             InstanceReport::Launched { .. } => {}
-            InstanceReport::Completed { id } => endings
-                .entry(Name(bounded(id.app.0, ADDRESS_BYTES_MAX)))
-                .or_default()
-                .push(EndReport {
-                    release: id.release,
-                    ordinal: id.ordinal,
-                    node,
-                    ending: Ending::Completed,
-                    reason: "it exited with status 0, so the service is complete".to_owned(),
-                }),
-            InstanceReport::Ended { id, crashed, reason } => endings
-                .entry(Name(bounded(id.app.0, ADDRESS_BYTES_MAX)))
-                .or_default()
-                .push(EndReport {
-                    release: id.release,
-                    ordinal: id.ordinal,
-                    node,
-                    ending: if crashed { Ending::Exited } else { Ending::Stopped },
-                    reason: bounded(reason, REASON_BYTES_MAX),
-                }),
+            InstanceReport::Completed { id } => {
+                let reason = "it exited with status 0, so the service is complete";
+                end(id, Ending::Completed, reason.to_owned());
+            }
+            InstanceReport::Ended { id, crashed, reason } => {
+                end(id, if crashed { Ending::Exited } else { Ending::Stopped }, reason);
+            }
         }
     }
     let launches = launches

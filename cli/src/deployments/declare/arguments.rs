@@ -60,8 +60,8 @@ pub struct Set {
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true", conflicts_with = "image", help_heading = SOURCE)]
     pub(super) apply_manifest: Option<bool>,
     /// The version of a language, such as `python=3.12` or `node=22`; `LANGUAGE-` removes it; may be repeated
-    #[arg(long, value_name = "LANGUAGE=VERSION", conflicts_with = "image", help_heading = SOURCE)]
-    pub(super) runtime: Vec<String>,
+    #[arg(long, value_name = "LANGUAGE=VERSION", value_parser = change, conflicts_with = "image", help_heading = SOURCE)]
+    pub(super) runtime: Vec<LabelChange>,
     /// The shell command that installs the dependencies, instead of the detected package manager
     #[arg(long, value_name = "COMMAND", conflicts_with = "image", help_heading = SOURCE)]
     pub(super) install: Option<String>,
