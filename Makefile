@@ -95,7 +95,7 @@ clippy: # The features add the simulator and the planted bugs.
 	$(cargo) clippy --workspace --features onward/mutants,onward-jepsen/mutants,onward-app-simulator/mutants --all-targets --locked -- -D warnings
 
 .PHONY: clippy-default-features
-clippy-default-features: # For the few lines that those features turn off. It checks many dependencies again, so only CI runs it.
+clippy-default-features: # For the few lines that those features turn off. It checks many dependencies again, so `make nightly` runs it.
 	$(cargo) clippy --package onward-raft --package onward-statemachine --locked -- -D warnings
 
 .PHONY: doc

@@ -119,12 +119,14 @@ impl Requests {
                 let http = http_client();
                 let mut failed = Vec::new();
                 while !stop.load(Ordering::Relaxed) {
+                    let started = Instant::now();
                     match get(&http, &node) {
                         Ok(_) => {
                             served.fetch_add(1, Ordering::Relaxed);
                         }
                         Err(error) => failed.push(error),
                     }
+                    crate::support::pace(started);
                 }
                 failed
             })
@@ -144,15 +146,12 @@ impl Requests {
     }
 
     pub fn none_failed(self) {
+        eventually("the load has done something", || self.served() > 100);
         self.stop.store(true, Ordering::Relaxed);
         let clients = self.clients.into_iter();
         let failed: Vec<String> = clients
             .flat_map(|client| client.join().expect("a client"))
             .collect();
-        assert!(
-            self.served.load(Ordering::Relaxed) > 100,
-            "the load did something"
-        );
         assert!(
             failed.is_empty(),
             "{} requests failed, the first with {}; rollouts: {:?}",

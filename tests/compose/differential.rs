@@ -129,7 +129,7 @@ impl Pair<'_> {
 }
 
 #[test]
-#[ignore = "deploys several projects many times, and installs Docker Compose"]
+#[ignore = "deploys several projects many times"]
 fn services_start_stop_and_own_their_files_as_with_docker_compose() {
     let installed = said(&run(
         Command::new("scripts/install-conda").arg("docker-compose=5.5.1"),

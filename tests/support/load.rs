@@ -89,7 +89,7 @@ fn write(
             break;
         }
         let key = format!("load/{writer}/{number}");
-        let id = Uuid::now_v7();
+        let (id, started) = (Uuid::now_v7(), Instant::now());
         // The same id each time, on the next node each time: done once however often it is sent.
         let done = (0..TRIES).any(|_| {
             turn += 1;
@@ -110,6 +110,7 @@ fn write(
         } else {
             written.failed.push(key);
         }
+        super::pace(started);
     }
     written
 }

@@ -511,6 +511,16 @@ pub fn eventually_within(limit: Duration, what: &str, mut condition: impl FnMut(
     }
 }
 
+/// Pauses a client that generates load. Without pauses, a few such threads take both cores from all other tests. The long tests have
+/// optimized servers, and keep the full load.
+pub fn pace(request_started: Instant) {
+    if std::env::var_os("ONWARD_BINARY").is_none() {
+        std::thread::sleep(
+            (request_started.elapsed() * 4).clamp(Duration::from_millis(30), Duration::from_millis(100)),
+        );
+    }
+}
+
 /// Whether a process has ended, even if nobody has reaped it. Its main thread can be a zombie while other threads still hold its
 /// files and ports.
 pub fn has_ended(pid: impl std::fmt::Display) -> bool {

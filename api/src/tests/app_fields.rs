@@ -292,7 +292,13 @@ async fn a_rollback_restores_the_fields_that_take_a_deploy_and_keeps_the_others(
     let schema = site().await.get("/v1/openapi.json").await.ok()["components"]["schemas"]["AppSpec"].take();
     let fields = schema["properties"].as_object().expect("an object").keys();
     assert_eq!(
-        BTreeSet::from_iter(changes().into_iter().map(|(field, ..)| field).chain(OF_GROUPS)),
+        BTreeSet::from_iter(
+            changes()
+                .into_iter()
+                .map(|(field, ..)| field)
+                .chain(OF_GROUPS)
+                .chain(["generate"])
+        ),
         BTreeSet::from_iter(fields.map(String::as_str))
     );
     let mut failures = Vec::new();

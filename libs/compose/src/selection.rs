@@ -8,10 +8,13 @@ fn service_name(app: &Value) -> &str {
     app["spec"]["service"]["name"].as_str().unwrap_or_default()
 }
 
-/// Whether `text` is among the strings of a document, alone or as the name in `NAME@SHA256`.
+/// Whether `text` is among the strings of a document, alone or as the name in `cluster://NAME` or `NAME@SHA256`.
 fn mentions(value: &Value, text: &str) -> bool {
     match value {
-        Value::String(it) => it == text || it.rsplit_once('@').is_some_and(|(name, _)| name == text),
+        Value::String(it) => {
+            let name = it.rsplit_once('@').map_or(it.as_str(), |(name, _)| name);
+            it == text || name.trim_start_matches("cluster://") == text
+        }
         Value::Array(items) => items.iter().any(|it| mentions(it, text)),
         Value::Object(fields) => fields.values().any(|it| mentions(it, text)),
         _ => false,

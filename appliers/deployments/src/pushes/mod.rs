@@ -104,6 +104,12 @@ impl Source {
                 running: row.running,
                 watch: pushes::watch(view, app)?,
                 requested: pushes::requested_branches(view, app)?,
+                is_resolving: row.spec.source.pushed_to().is_none()
+                    && last.as_ref().is_some_and(|(_, it)| {
+                        it.commit.is_none()
+                            && it.failures == 0
+                            && matches!(it.step, instances::Step::Queued | instances::Step::Fetching)
+                    }),
                 rolled_out: last.and_then(|(_, last)| last.commit),
                 previews: BTreeMap::new(),
                 leaving: Vec::new(),

@@ -22,6 +22,8 @@ pub(super) struct Watcher {
     pub(super) requested: BTreeSet<String>,
     /// The commit of its last rollout.
     pub(super) rolled_out: Option<SourceId>,
+    /// Whether a deploy is still looking up its commit on another Git server. A second one would only supersede it.
+    pub(super) is_resolving: bool,
     /// Its previews, by branch.
     pub(super) previews: BTreeMap<String, Name>,
     /// Previews that are still being deleted, and so cannot come back yet.
@@ -64,7 +66,8 @@ pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
     // A stopped app gets the commit when it runs again.
     if let Some((name, head)) = own.and_then(|own| refs.get_key_value(&own)).map(head) {
         let known = watch.heads.get(&name);
-        if watcher.running && known != Some(&head) && watcher.rolled_out.as_ref() != Some(&head.commit) {
+        let may_deploy = watcher.running && !watcher.is_resolving;
+        if may_deploy && known != Some(&head) && watcher.rolled_out.as_ref() != Some(&head.commit) {
             // A deploy that names no ref skips commits that were rolled back. Whoever moves a ref of the cluster's own
             // repository to such a commit asks for it; a poll may only be late in noticing it.
             let is_requested = known.is_some() && spec.source.pushed_to().is_some();
@@ -73,14 +76,7 @@ pub(super) fn plan(watcher: &Watcher, refs: &Refs, now: Millis) -> Vec<Step> {
                 reference: is_requested.then(|| spec.source.reference().to_owned()),
             }));
         }
-        heads.extend(
-            if watcher.running {
-                Some(head)
-            } else {
-                known.cloned()
-            }
-            .map(|head| (name, head)),
-        );
+        heads.extend(if may_deploy { Some(head) } else { known.cloned() }.map(|head| (name, head)));
     }
     let gone = watch
         .heads
@@ -229,6 +225,7 @@ mod tests {
             upstream: None,
             running: true,
             rolled_out: None,
+            is_resolving: false,
             leaving: Vec::new(),
             app,
             spec,
@@ -262,7 +259,9 @@ mod tests {
             done(&watcher, &[("main", '0')], 1).is_empty(),
             "it was deployed by hand"
         );
-        watcher.running = false;
+        watcher.is_resolving = true;
+        assert!(done(&watcher, &[("main", '2')], 1).is_empty());
+        (watcher.running, watcher.is_resolving) = (false, false);
         assert!(
             plan(
                 &watcher,

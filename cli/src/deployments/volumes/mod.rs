@@ -19,8 +19,10 @@ use std::io::{self, Write};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// How long the replicas may take to stop.
-const STOP_TIMEOUT: Duration = Duration::from_secs(600);
+/// How long the replicas may take to stop or to start.
+const TIMEOUT: Duration = Duration::from_secs(600);
+/// A service may exit a few times until the others are ready.
+const ATTEMPTS: u32 = 4;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 commands! {
@@ -205,11 +207,11 @@ async fn replace(session: &mut Session<'_>, owner: Owner, volume: &str, content:
         start(session, &owner).await?;
     }
     replaced?;
+    let undo = format!("to return to its previous data, run `onward app restore {name} --undo`");
+    let started = until_serving(session, &owner).await;
+    started.map_err(|failure| failure.and(&format!("\nvolume `{volume}` was {outcome}; {undo}")))?;
     session.output.done(&json!({"app": name, "volume": volume}), |_| {
-        let state = if owner.app.running { "starting" } else { "stopped" };
-        format!(
-            "{name}: {outcome} volume `{volume}`, and the app is {state}; to return to its previous data, run `onward app restore {name} --undo`"
-        )
+        format!("{name}: {outcome} volume `{volume}`; {undo}")
     })
 }
 
@@ -236,12 +238,42 @@ async fn start(session: &Session<'_>, owner: &Owner) -> Result {
 }
 
 async fn until_stopped(session: &Session<'_>, owner: &Owner) -> Result {
-    let deadline = Instant::now() + STOP_TIMEOUT;
+    let deadline = Instant::now() + TIMEOUT;
     for App { name, .. } in owner.apps() {
         while session.client.app_get(name).await?.value.serving.live > 0 {
             if Instant::now() > deadline {
                 return Err(Failure::Refused(format!(
                     "app `{name}` has not stopped, so nothing was changed; see `onward app get {name}`"
+                )));
+            }
+            tokio::time::sleep(POLL_INTERVAL).await;
+        }
+    }
+    Ok(())
+}
+
+/// Waits for the apps that had a replica before.
+async fn until_serving(session: &Session<'_>, owner: &Owner) -> Result {
+    let deadline = Instant::now() + TIMEOUT;
+    for App { name, .. } in owner
+        .apps()
+        .filter(|it| it.running && it.serving.active.is_some())
+    {
+        loop {
+            let app = session.client.app_get(name).await?.value;
+            if app.serving.active.is_some() || app.completed {
+                break;
+            }
+            if let Some(number) = app.serving.rollout
+                && let rollout = session.client.rollout_get(name, number).await?.value
+                && rollout.failures >= ATTEMPTS
+            {
+                let reason = printable(&rollout.reason.unwrap_or_default());
+                return Err(Failure::Refused(format!("app `{name}` does not start: {reason}")));
+            }
+            if Instant::now() > deadline {
+                return Err(Failure::Unknown(format!(
+                    "app `{name}` has not started yet; see `onward app get {name}`"
                 )));
             }
             tokio::time::sleep(POLL_INTERVAL).await;

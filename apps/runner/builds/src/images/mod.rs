@@ -5,6 +5,7 @@ mod context;
 mod examine;
 mod generated;
 mod ignore;
+mod storage;
 
 pub use build::Order as ImageOrder;
 pub use context::Dockerfile;
@@ -381,7 +382,7 @@ impl Images {
             "cannot get the container runtime's root directory",
             async |docker| docker.info().await,
         );
-        info.await.ok()?.docker_root_dir.map(PathBuf::from)
+        storage::directory(info.await.ok()?)
     }
 
     /// What an image says of how it runs.

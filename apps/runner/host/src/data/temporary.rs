@@ -239,6 +239,32 @@ mod tests {
     use super::*;
 
     #[test]
+    fn the_oldest_unsaved_files_expire_when_an_app_exceeds_its_budget() {
+        let root = tempfile::tempdir().unwrap();
+        let store = Store::new(root.path().join("data"));
+        let now = SystemTime::now();
+        let keep = |app: &str, label: &str, mib: u64, age_s| {
+            let directory = store.unsaved_of_command(&Name(app.to_owned()), label);
+            fs::create_dir_all(&directory).unwrap();
+            File::create(directory.join("upload"))
+                .unwrap()
+                .set_len(mib << 20)
+                .unwrap();
+            let saved_at = now - std::time::Duration::from_secs(age_s);
+            File::open(&directory).unwrap().set_modified(saved_at).unwrap();
+            directory
+        };
+        let kept = [
+            keep("notes", "oldest", 100, 30),
+            keep("notes", "older", 100, 20),
+            keep("notes", "latest", 100, 10),
+            keep("other", "only", 300, 40),
+        ];
+        store.expire_databases(now).unwrap();
+        assert_eq!(kept.map(|it| it.exists()), [false, true, true, true]);
+    }
+
+    #[test]
     fn changed_databases_are_saved_with_their_journals_for_a_week() {
         let root = tempfile::tempdir().unwrap();
         let store = Store::new(root.path().join("data"));
