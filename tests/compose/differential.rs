@@ -23,7 +23,7 @@ exit 1
 "#;
 const REPORT: &str = "cd /log && grep . s* && stat -c '%n %u:%g %a' s* /www/*";
 const SERVICES: usize = 3;
-/// The observer's port, which is not one that Onward takes for HTTP.
+/// The observer's port.
 const PORT: u16 = 2525;
 const DOCKER_ADDRESS: &str = "127.0.0.2";
 
@@ -33,7 +33,7 @@ fn generate(random: &mut ChaCha8Rng, port: u16) -> Value {
         format!("httpd -f -p {PORT} -h /www"),
         format!("${{ADDRESS:-}}{port}:{PORT}"),
     );
-    let observer = json!({"image": "base", "command": command, "ports": [published], "stop_signal": "SIGKILL", "volumes": ["log:/log", "www:/www"]});
+    let observer = json!({"image": "base", "command": command, "ports": [published], "x-onward": {"protocol": "tcp"}, "stop_signal": "SIGKILL", "volumes": ["log:/log", "www:/www"]});
     let mut project = json!({"services": {"observer": observer}, "volumes": {"log": {}, "www": {}}});
     for number in 0..SERVICES {
         let name = format!("s{number}");
