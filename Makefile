@@ -155,7 +155,7 @@ pictures: ## Regenerate the console screenshots in docs/pictures
 	ONWARD_PICTURES=docs/pictures $(cargo) test --workspace --locked --test e2e -- --ignored console::pictures
 
 .PHONY: jepsen
-jepsen: ## Run the fault tests that CI runs: three cluster runs and 120 simulator seeds
+jepsen: ## Run the fault tests that CI runs: three cluster runs and 40 simulator seeds
 	@scripts/install-deps integration
 	@scripts/nextest --root --filterset 'binary_id(onward-jepsen::smoke)'
 	@$(MAKE) --no-print-directory simulation

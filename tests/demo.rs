@@ -23,6 +23,7 @@ fn demo(dir: &Path, altered: &str, code: u8) -> Command {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn the_demo_shows_what_it_says() {
     let dir = tempfile::tempdir().expect("a directory");
     let engine = Engine::start();

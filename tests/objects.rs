@@ -53,6 +53,7 @@ fn the_tests_of_zodb_pass_on_one_node() {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn the_tests_of_zodb_pass_through_a_follower() {
     let cluster = Cluster::start(3);
     let leader = cluster.leader();

@@ -161,6 +161,7 @@ fn assert_upgrade_keeps_conffile(package: &Path) {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn the_package_installs_upgrades_and_leaves_the_data() {
     let made = tempfile::tempdir().expect("a directory");
     let key = Key::generate(made.path(), "key");

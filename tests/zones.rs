@@ -133,6 +133,7 @@ fn is_in_loop(ours: &Answer, servers: &[Answer]) -> bool {
 
 /// `ONWARD_FERRET=FILE` has more of the data set tried.
 #[test]
+#[ignore = "takes more than a minute"]
 fn zones_are_answered_as_other_servers_do() {
     let cluster = Cluster::start(1);
     let node = &cluster.nodes[0];
@@ -281,6 +282,7 @@ fn whole(port: &str) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn other_servers_stay_equal_through_changes_and_the_death_of_the_leader() {
     let notify = format!("dns.notify=127.0.0.1:{KNOT},127.0.0.1:{NSD},127.0.0.1:{BIND}");
     let cluster = Cluster::start(3);

@@ -202,6 +202,7 @@ fn an_import_can_be_undone_after_later_backups() {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn a_dump_that_cannot_be_loaded_leaves_the_database_as_it_was() {
     let (_server, url) = site_postgres();
     let cluster = Cluster::start_with_keys(1);

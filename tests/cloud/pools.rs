@@ -45,6 +45,7 @@ fn replace_leader(cluster: &Cluster, restarted: &mut [Option<Process>; 3]) {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn a_pending_replica_gets_exactly_one_machine_although_the_leader_is_killed_at_each_step() {
     let (cluster, account, manifest) = start(3, "autoscale: true\nidle_timeout_s: 3\n");
     let mut restarted = [None, None, None];

@@ -177,6 +177,9 @@ fn a_project_is_deployed_changed_rolled_back_and_restored() {
     project.ok("exec shop-web -- busybox cp /www/title /www/uploads/mine");
     assert!(project.ok("compose up").contains("up to date"));
 
+    fs::remove_file(project.directory.path().join("title")).expect("the file");
+    project.refused("compose up", "./title no longer exists");
+
     let store = instance(&cluster, "shop-store");
     project.write("title", "two");
     project.write(

@@ -57,9 +57,9 @@ fn each_deploy_of_a_directory_applies_the_file() {
     assert!(secrets.starts_with(&salt) && secrets.len() == 96);
     assert!(!told(&cluster, "export").contains(&secrets[64..]));
 
-    // The release that a rollback returns to lacks the variable, but the app's data may depend on it.
-    told(&cluster, "rollback shop");
-    told(&cluster, &deploy);
+    // The app's data may depend on the value.
+    told(&cluster, "env unset shop KEY --no-deploy");
+    assert!(told(&cluster, &deploy).contains("its earlier secret"));
     assert_eq!(in_replica(&cluster, "printf %s $SALT$KEY"), secrets);
 
     for (spec, reason) in [

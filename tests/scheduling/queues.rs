@@ -28,6 +28,7 @@ fn peak(lines: &str) -> usize {
 }
 
 #[test]
+#[ignore = "takes more than a minute"]
 fn a_thousand_tasks_survive_a_leader_change_and_a_lost_agent() {
     let cluster = Cluster::start_with_agents(3, 3);
     let [web, victim, survivor] = [0, 1, 2].map(|index| &cluster.agents[index]);

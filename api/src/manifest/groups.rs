@@ -226,9 +226,14 @@ fn review(
 
 fn deployed(view: &dyn View, group: &Name, stored: &apps::Spec) -> Result<Deployed, Fault> {
     let members = apps::members(view, group)?.into_iter();
-    let services = members.filter(|(_, row)| stored.lists(&row.spec) && !row.deleting);
-    let mut services = services.filter_map(|(_, row)| row.spec.service);
+    let members = Vec::from_iter(members.filter(|(_, row)| stored.lists(&row.spec) && !row.deleting));
+    let mut services = members.iter().filter_map(|(_, row)| row.spec.service.as_ref());
     Ok(Deployed {
+        archives: members
+            .iter()
+            .flat_map(|(_, row)| row.spec.archives())
+            .map(str::to_owned)
+            .collect(),
         has_former_lifecycle: services.any(|it| it.lifecycle.restart.is_none()),
         services: stored.services.clone(),
         volume_names: stored.volume_names.clone(),

@@ -103,6 +103,9 @@ impl Detector {
         };
         let mut found = found.map_err(Failure::permanent)?;
         found.require(&spec.runtime);
+        if spec.before.is_some() {
+            found.note_release_command();
+        }
         if let Some(command) = &spec.install {
             found.install_with(command);
         }

@@ -198,15 +198,18 @@ async fn deployed(session: &Session<'_>, name: &str) -> Result<Deployed> {
         Err(error) if error.is_not_found() => return Ok(Deployed::default()),
         found => found?.value,
     };
-    let services = services(session, &group).await?.into_iter();
-    let services = services
-        .filter(|it| !it.deleting)
-        .filter_map(|it| it.spec.service);
-    let mut services = Vec::from_iter(services);
-    services.retain(|it| group.spec.services.contains(&it.name));
+    let mut apps = services(session, &group).await?;
+    apps.retain(|app| !app.deleting && group.spec.services.contains(service_name(app)));
+    let services = apps.iter().filter_map(|app| app.spec.service.as_ref());
+    let mounts = apps
+        .iter()
+        .flat_map(|app| &app.spec.container)
+        .flat_map(|it| it.mounts.values());
+    let archives = mounts.filter_map(|mount| Some(mount.archive.as_ref()?.rsplit_once('@')?.0.to_owned()));
     Ok(Deployed {
-        has_former_lifecycle: services.iter().any(|it| it.restart.is_none()),
-        services: services.into_iter().map(|it| it.name).collect(),
+        has_former_lifecycle: services.clone().any(|it| it.restart.is_none()),
+        services: services.map(|it| it.name.clone()).collect(),
+        archives: archives.collect(),
         volume_names: group.spec.volume_names,
         is_on_former_release: false,
     })
@@ -220,7 +223,11 @@ async fn ps(session: &mut Session<'_>, files: Files) -> Result {
         table.push(vec![
             Cell::from(service_name(app)),
             Cell::from(&app.name),
-            Cell::from(app.condition().0),
+            Cell::from(if !app.running && app.serving.live > 0 {
+                "stopping".to_owned()
+            } else {
+                app.condition().0
+            }),
             Cell::maybe(urls(addresses).first()),
         ]);
     }

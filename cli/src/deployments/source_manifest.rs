@@ -31,9 +31,7 @@ pub(super) async fn apply_upstream(
     if !found.is_some_and(|it| it.spec.apply_manifest == Some(true) && it.spec.archive.is_none()) {
         return Ok(None);
     }
-    let mut source = SourceManifest::default();
-    source.reference = reference;
-    apply(session, app, &source).await
+    apply(session, app, &SourceManifest::at_ref(reference)).await
 }
 
 /// For a directory or a tar archive that is about to be deployed.
@@ -48,10 +46,8 @@ pub(super) async fn apply_local(session: &mut Session<'_>, app: &App, source: &P
     };
     match app.spec.apply_manifest {
         Some(true) => {
-            let mut files = SourceManifest::default();
-            files.text = find(MANIFEST)?;
-            // Detection reports an unusable one.
-            files.app_json = find("app.json").ok().flatten();
+            // Detection reports an unusable app.json.
+            let files = SourceManifest::of_files(find(MANIFEST)?, find("app.json").ok().flatten());
             apply(session, name, &files).await?;
         }
         None if app.serving.release.is_some() && source.join(MANIFEST).is_file() => {

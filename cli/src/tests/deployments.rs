@@ -62,7 +62,7 @@ fn a_deploy_is_followed_step_by_step() {
         lines[7].starts_with("hello: release 5 is live, commit 0123456 ("),
         "{ran:?}"
     );
-    assert_eq!(server.seen()[0].json(), json!({"ref": "main"}));
+    assert_eq!(server.seen()[1].json(), json!({"ref": "main"}));
 
     let ran = setting.run(&["deploy", "hello"]);
     assert!(

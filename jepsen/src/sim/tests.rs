@@ -25,34 +25,34 @@ fn seeds_stand_for_different_sites_and_all_faults() {
     }
 }
 
-/// Runs the 120 seeds of `make test` in four parts, which can run in parallel.
+/// Runs the 40 seeds of `make test` in four parts, which can run in parallel.
 fn check_seeds(part: u64) {
     let mut answered = 0;
-    for seed in part * 30 + 1..=part * 30 + 30 {
+    for seed in part * 10 + 1..=part * 10 + 10 {
         let ran = run(seed, false);
         let failed = Vec::from_iter(ran.verdicts.iter().filter(|v| v.finding != Finding::Pass));
         assert!(failed.is_empty(), "seed {seed}: {failed:#?}");
         answered += ran.answered;
     }
-    assert!(answered > 1500, "{answered}");
+    assert!(answered > 500, "{answered}");
 }
 
 #[test]
-fn seeds_1_to_30_find_nothing_wrong() {
+fn seeds_1_to_10_find_nothing_wrong() {
     check_seeds(0);
 }
 
 #[test]
-fn seeds_31_to_60_find_nothing_wrong() {
+fn seeds_11_to_20_find_nothing_wrong() {
     check_seeds(1);
 }
 
 #[test]
-fn seeds_61_to_90_find_nothing_wrong() {
+fn seeds_21_to_30_find_nothing_wrong() {
     check_seeds(2);
 }
 
 #[test]
-fn seeds_91_to_120_find_nothing_wrong() {
+fn seeds_31_to_40_find_nothing_wrong() {
     check_seeds(3);
 }

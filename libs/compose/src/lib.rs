@@ -16,7 +16,7 @@ pub use archives::Archive;
 pub use report::{Errors, Note};
 
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 
 /// The names of a project's main file, in order of precedence.
@@ -52,7 +52,9 @@ pub struct Deployed {
     /// Whether its services have the life cycle of 0.3.0, which they keep until the project opts in.
     pub has_former_lifecycle: bool,
     /// The services that exist.
-    pub services: std::collections::BTreeSet<String>,
+    pub services: BTreeSet<String>,
+    /// The archives that those services mount.
+    pub archives: BTreeSet<String>,
     /// The group's `volume_names`.
     pub volume_names: BTreeMap<String, String>,
     /// Whether the cluster accepts only the fields of 0.3.0.

@@ -1,10 +1,17 @@
-//! Applies the runtime versions and the install command that an app declares.
+//! Applies the runtime versions and the commands that an app declares.
 
 use crate::shell::quote;
 use crate::{Detected, Install, Language, Requirement, python};
 use std::collections::BTreeMap;
 
+pub(crate) const MIGRATIONS_NOTE: &str = "Django migrations do not run automatically.";
+
 impl Detected {
+    /// Withdraws the advice to add a release command.
+    pub fn note_release_command(&mut self) {
+        self.notes.retain(|note| !note.starts_with(MIGRATIONS_NOTE));
+    }
+
     /// `versions` are by [`Language::id`]. A language that was not detected is added.
     pub fn require(&mut self, versions: &BTreeMap<String, String>) {
         for language in Language::ALL {

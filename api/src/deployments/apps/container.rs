@@ -100,7 +100,7 @@ pub(super) fn without_files(
         let Mount { text, secret, .. } = mount.clone().convert();
         (path.clone(), File { text, secret })
     }));
-    options.mounts.retain(|path, _| !files.contains_key(path));
+    options.remove_files();
     (options.require_container().then(|| options.convert()), files)
 }
 

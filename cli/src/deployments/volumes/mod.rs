@@ -15,7 +15,7 @@ use onward_api_client::wire::{self, Batch};
 use serde::Serialize;
 use serde_json::json;
 use std::collections::BTreeSet;
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -282,7 +282,7 @@ async fn until_serving(session: &Session<'_>, owner: &Owner) -> Result {
     Ok(())
 }
 
-fn local(error: io::Error) -> Failure {
+fn local(error: impl std::fmt::Display) -> Failure {
     Failure::Refused(format!(
         "cannot prepare the new data in {}: {error}",
         std::env::temp_dir().display()

@@ -108,6 +108,18 @@ pub struct SourceManifest {
     pub reference: Option<String>,
 }
 
+impl SourceManifest {
+    /// For an app with an archive.
+    pub fn of_files(text: Option<String>, app_json: Option<String>) -> Self {
+        SourceManifest { text, app_json, reference: None }
+    }
+
+    /// For an app on another Git server.
+    pub fn at_ref(reference: Option<String>) -> Self {
+        SourceManifest { reference, ..SourceManifest::default() }
+    }
+}
+
 /// What applying `onward.yaml` has changed. Later versions may add fields.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]

@@ -263,13 +263,17 @@ impl Service<'_, '_> {
         hashed_label(&format!("{}./{}", "../".repeat(levels), parts.join("/")))
     }
 
+    fn archive_name(&self, path: &Path) -> String {
+        format!("{}.{}.tar.gz", self.project.name, self.name_of(path))
+    }
+
     /// A mount of the files at a path; `None` if it does not exist.
     fn packed(&mut self, source: &Node) -> Result<Option<Value>> {
         let path = source.path()?;
         let Some(found) = self.project.loader.find(&path, &source.at)? else {
             return Ok(None);
         };
-        let name = format!("{}.{}.tar.gz", self.project.name, self.name_of(&path));
+        let name = self.archive_name(&path);
         let mut skipped = self.project.loader.read.clone();
         skipped.insert(self.project.loader.directory.join(".git"));
         let packed = self.project.archives.pack(name, |packer| {
@@ -322,6 +326,13 @@ impl Service<'_, '_> {
             None => self.packed(source)?,
         };
         if found.is_none() {
+            // A team's archives may be stored with a prefix.
+            let (name, deployed) = (self.archive_name(&path), &self.project.loader.options.deployed);
+            if !is_written && deployed.archives.iter().any(|it| it.ends_with(&name)) {
+                return Err(at.note(format!(
+                    "{text} no longer exists, so its read-only mount would become empty; restore it, remove the mount, or create an empty directory"
+                )));
+            }
             self.project.warn(
                 at,
                 format!("{text} does not exist, so it starts as an empty directory, unless an earlier deploy has stored it"),

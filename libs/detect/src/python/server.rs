@@ -1,5 +1,6 @@
 //! Finds the start command of a Python app.
 
+use crate::overrides::MIGRATIONS_NOTE;
 use crate::plan::Plan;
 use crate::shell::word;
 use crate::source::{Source, capture, file_name, join, parent, regex};
@@ -98,8 +99,7 @@ fn django(source: &Source<'_>, plan: &mut Plan) -> Option<Application> {
     ));
     if source.procfile.is_none() {
         plan.notes.push(format!(
-            "Django migrations do not run automatically. To run them at each deploy, add a Procfile with a `web:` \
-             line and `release: python {} migrate`.",
+            "{MIGRATIONS_NOTE} To run them at each deploy, set `before: python {} migrate` in onward.yaml.",
             word(&manage)
         ));
     }

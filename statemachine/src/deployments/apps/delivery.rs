@@ -336,6 +336,7 @@ impl Spec {
         if level >= ISOLATION_FEATURE_LEVEL && self.isolates_previews(app) {
             spec.env = environment.env;
             spec.build_env = environment.build_env;
+            spec.container.options.remove_files();
             spec.uses = Some(BTreeSet::new());
             spec.workers.clear();
             spec.web_only = true;
@@ -432,7 +433,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{EnvValue, ProcessName};
+    use super::super::{Content, EnvValue, Mount, ProcessName};
     use super::*;
 
     fn shop(previews: Previews) -> (Name, Spec) {
@@ -446,6 +447,12 @@ mod tests {
         ]
         .into();
         spec.before = Some("./migrate".to_owned());
+        let settings = Mount {
+            volume: None,
+            content: Some(Content::Text("production".to_owned())),
+            is_read_only: false,
+        };
+        spec.container.options.mounts.insert("local.py".to_owned(), settings);
         spec.delivery.previews = Some(previews);
         (app, spec)
     }
@@ -469,6 +476,7 @@ mod tests {
             };
             let preview = preview_at(ISOLATION_FEATURE_LEVEL, previews);
             assert!(preview.env.is_empty() && preview.build_env.is_empty());
+            assert_eq!(preview.container.options.files().count(), 0);
             assert_eq!(preview.uses, Some(BTreeSet::new()));
             assert_eq!(preview.before(), None);
             assert_eq!(preview.release_command(), Some("./migrate"));

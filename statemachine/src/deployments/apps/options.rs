@@ -89,8 +89,12 @@ impl ContainerOptions {
     /// Whether it has anything besides [`Self::files`].
     pub fn require_container(&self) -> bool {
         let mut others = self.clone();
-        others.mounts.retain(|path, _| !is_relative_path(path));
+        others.remove_files();
         others != ContainerOptions::default()
+    }
+
+    pub fn remove_files(&mut self) {
+        self.mounts.retain(|path, _| !is_relative_path(path));
     }
 
     /// The paths and placeholders that refer to secrets, each with the name of its secret.

@@ -85,8 +85,8 @@ pub(super) async fn add_variables(
     Ok(lines)
 }
 
-/// The name of a variable's secret, and whether it exists. After a rollback has removed the variable, the app's data may still
-/// depend on the earlier value.
+/// The name of a variable's secret, and whether it exists. If the variable was unset or rolled back, the app's data may
+/// still depend on the earlier value.
 fn secret_for(
     view: &dyn View,
     app: &Name,
