@@ -221,7 +221,10 @@ fn a_push_keeps_what_app_set_has_changed() {
     assert!(output.contains("onward.yaml"), "{output}");
     clone.commit("three");
     let output = clone.git("push onward main");
-    assert!(output.contains("keeps the routes that were changed outside"), "{output}");
+    assert!(
+        output.contains("keeps the routes that were changed outside"),
+        "{output}"
+    );
     assert_eq!(
         ["shop.test", "other.test"].map(|host| page(&cluster, host)),
         ["three by hand"; 2]

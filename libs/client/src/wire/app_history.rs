@@ -111,12 +111,19 @@ pub struct SourceManifest {
 impl SourceManifest {
     /// For an app with an archive.
     pub fn of_files(text: Option<String>, app_json: Option<String>) -> Self {
-        SourceManifest { text, app_json, reference: None }
+        SourceManifest {
+            text,
+            app_json,
+            reference: None,
+        }
     }
 
     /// For an app on another Git server.
     pub fn at_ref(reference: Option<String>) -> Self {
-        SourceManifest { reference, ..SourceManifest::default() }
+        SourceManifest {
+            reference,
+            ..SourceManifest::default()
+        }
     }
 }
 

@@ -452,7 +452,10 @@ mod tests {
             content: Some(Content::Text("production".to_owned())),
             is_read_only: false,
         };
-        spec.container.options.mounts.insert("local.py".to_owned(), settings);
+        spec.container
+            .options
+            .mounts
+            .insert("local.py".to_owned(), settings);
         spec.delivery.previews = Some(previews);
         (app, spec)
     }
