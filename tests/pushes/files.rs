@@ -16,7 +16,7 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
     clone.commit("two");
     clone.git(&push);
 
-    run("mkdir storage cache && echo mine >storage/drawing && echo old >cache/page");
+    run("mkdir storage cache && echo mine >storage/drawing && echo old >cache/page && echo rows >shop.db");
     clone.write("plugins/login", "fixed");
     clone.commit("three");
     let output = clone.git(&push);
@@ -24,11 +24,17 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
         output.contains("the previous replica wrote to storage/, and"),
         "{output}"
     );
+    assert!(output.contains("start without the database shop.db"), "{output}");
     assert_eq!(run("cat plugins/login"), "fixed");
     run("echo mine >notes");
     let restarted = cluster.cli(&["app", "restart", "shop"]);
     let output = String::from_utf8_lossy(&restarted.stderr);
     assert!(output.contains("wrote to notes"), "{output}");
+
+    cluster.ok(&["env", "set", "shop", "NOTES=$DATA_DIR/notes", "--no-deploy"]);
+    clone.write("Procfile", "web: echo \"no directory $NOTES\"; exit 127\n");
+    clone.commit("unexpanded");
+    clone.refused(&push, "variables in the value of NOTES are not expanded");
 
     clone.write(
         "Procfile",

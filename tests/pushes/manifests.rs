@@ -72,6 +72,8 @@ fn each_deploy_of_a_directory_applies_the_file() {
         let refusal = cluster.refusal(&words(&deploy));
         assert!(refusal.contains(reason), "{spec}: {refusal}");
     }
+    clone.write("onward.yaml", "kind: app\nname: shpo\nspec: {}\n");
+    assert!(cluster.refusal(&words(&deploy)).contains("`name: shop`"));
     assert_eq!(page(&cluster, HOST), "one moon");
 }
 

@@ -185,13 +185,19 @@ impl Stopper {
             self.drivers.request_unsaved_files(id, destination);
         }
         self.drivers.stop(id, grace).await.map_err(CallError::transient)?;
-        if let Some((app, destination)) = app.zip(unsaved)
-            && let Some(text) = unsaved_files::warning("the previous replica", &app.declared, &destination)
-        {
-            self.drivers.append_log(id, &format!("onward: {text}\n")).await;
+        if let Some((app, destination)) = app.zip(unsaved) {
+            let files = unsaved_files::warning("the previous replica", &app.declared, &destination);
+            if let Some(text) = &files {
+                self.drivers.append_log(id, &format!("onward: {text}\n")).await;
+            }
+            // The driver has named these in the log.
+            let databases = self.store.saved_databases(id, app.declared.data_owner(&id.app));
+            let databases = databases.map(|saved| unsaved_files::database_warning(&app.declared, saved));
             if assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL {
-                let id = successor(id, app).unwrap_or(id).clone();
-                self.link.report(Report::Note { id, text }).await?;
+                for text in databases.into_iter().chain(files) {
+                    let id = successor(id, app).unwrap_or(id).clone();
+                    self.link.report(Report::Note { id, text }).await?;
+                }
             }
         }
         if let Some((added, successor)) = added.zip(app.and_then(|app| successor(id, app)))

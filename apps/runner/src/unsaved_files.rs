@@ -2,7 +2,7 @@
 
 use onward_runner_host::data::UnsavedSummary;
 use onward_statemachine::deployments::apps::Spec;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// `None` if `writer` has left no files in `destination`.
 pub(crate) fn warning(writer: &str, spec: &Spec, destination: &Path) -> Option<String> {
@@ -16,7 +16,10 @@ pub(crate) fn warning(writer: &str, spec: &Spec, destination: &Path) -> Option<S
         .find(|it| !it.starts_with('~'));
     let advice = match directory {
         Some(path) if spec.service.is_some() => format!("mount a volume at {path}"),
-        Some(path) => format!("add `volumes: {{{}: {path}}}` to onward.yaml", volume_name(path)),
+        Some(path) => format!(
+            "add `volumes: {{{}: {path}}}` under `spec:` in onward.yaml",
+            volume_name(path)
+        ),
         None if spec.service.is_some() => "write them to a volume".to_owned(),
         None => "write them to $DATA_DIR".to_owned(),
     };
@@ -33,6 +36,22 @@ pub(crate) fn warning(writer: &str, spec: &Spec, destination: &Path) -> Option<S
         destination.display()
     );
     Some(warning.replace(char::is_control, "?"))
+}
+
+/// For the databases of a replica, which are saved apart from its other files.
+pub(crate) fn database_warning(spec: &Spec, (directory, names): (PathBuf, Vec<String>)) -> String {
+    let place = if spec.service.is_some() {
+        "a volume"
+    } else {
+        "$DATA_DIR or a volume"
+    };
+    let warning = format!(
+        "warning: new replicas start without the database {} of the previous replica; configure the app to keep it in {place}, and \
+         copy it there from {} on its node, where it is kept for a week",
+        names.join(", "),
+        directory.display()
+    );
+    warning.replace(char::is_control, "?")
 }
 
 /// A name for a volume at a path.

@@ -1,5 +1,6 @@
 //! Recognizes the usual causes of a failure in the output of an app.
 
+use crate::Language;
 use crate::source::{capture, captures, regex};
 
 /// The kinds of add-on, with their usual ports or sockets, and the variable that has their URL.
@@ -82,9 +83,34 @@ pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> 
         .map(Cause::MissingDirectory)
 }
 
+/// Whether a server has not found the app's code.
+pub fn cannot_load_app(output: &str) -> bool {
+    regex("ModuleNotFoundError|Error loading ASGI app|Failed to find attribute|Cannot find module")
+        .is_match(output)
+}
+
+/// The language of a dependency whose C or Rust code did not compile.
+pub fn failed_native_build(output: &str) -> Option<Language> {
+    [
+        ("Failed to build|Failed building wheel|metadata-generation-failed|Getting requirements to build wheel", Language::Python),
+        ("gyp ERR!", Language::Node),
+    ]
+    .into_iter()
+    .find_map(|(pattern, language)| regex(pattern).is_match(output).then_some(language))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_dependency_that_does_not_compile_leads_to_an_older_version() {
+        let older = |output, version| failed_native_build(output)?.older_than(version);
+        assert_eq!(older("Failed to build greenlet", "3.13.0"), Some("3.11"));
+        assert_eq!(older("npm error gyp ERR! not ok", "26.15.1"), Some("22"));
+        assert_eq!(older("Failed to build greenlet", "3.7.17"), None);
+        assert_eq!(older("SyntaxError", "3.13.0"), None);
+    }
 
     #[test]
     fn the_messages_of_common_runtimes_are_recognized() {

@@ -27,7 +27,7 @@ mod version;
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use causes::{Cause, find_cause};
+pub use causes::{Cause, cannot_load_app, failed_native_build, find_cause};
 pub use combine::{detect, detect_dependencies};
 pub use heroku::AppJson;
 pub use node::workspace::check_member;

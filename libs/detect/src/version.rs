@@ -30,6 +30,15 @@ fn series_length(language: Language) -> usize {
     if language == Language::Node { 1 } else { 2 }
 }
 
+impl Language {
+    /// The series two releases before a version, which dependencies that lag behind usually support.
+    pub fn older_than(self, version: &str) -> Option<&'static str> {
+        let current = Partial::parse(version)?.truncated(series_length(self)).numbers;
+        let is_older = |text: &&&str| Partial::parse(text).is_some_and(|it| it.numbers < current);
+        series(self).iter().filter(is_older).nth(1).copied()
+    }
+}
+
 impl Requirement {
     /// Uses the first file that specifies a version.
     pub(crate) fn first_of<'a>(

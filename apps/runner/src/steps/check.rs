@@ -73,6 +73,12 @@ impl Checker {
                         let host = target.host.as_deref().unwrap_or(&target.address);
                         self.warn(id, format!("the app returned {status} for {host}/; check its allowed hosts and `onward logs {}`, and set a health path to reject such releases", id.app)).await;
                     }
+                    Ok(Some(status))
+                        if status.as_u16() == 404
+                            && spec.lineage.detection.as_ref().is_some_and(|it| it.run.is_some()) =>
+                    {
+                        self.warn(id, "the app returned 404 for /; if it has a home page, the detected start command is wrong, so set `run`".to_owned()).await;
+                    }
                     _ => {}
                 }
             }

@@ -7,7 +7,7 @@ use crate::commands::RELEASE_COMMAND;
 use crate::scratch::Scratch;
 use crate::unsaved_files::volume_name;
 use onward_runner_builds::{Builds, Images};
-use onward_runner_detect::{Cause, find_cause};
+use onward_runner_detect::{Cause, cannot_load_app, failed_native_build, find_cause};
 use onward_runner_drivers::InstanceId;
 use onward_runner_host::diagnosis::{amend, crlf_in_tree, wrapped_archive};
 use onward_runner_host::logs::without_output;
@@ -47,7 +47,8 @@ impl Explainer {
         let used = used.into_iter().flatten().collect::<Vec<_>>().join(" ");
         let is_release_command = reason.starts_with(RELEASE_COMMAND);
         let cause = self.cause_in_tree(spec, &inputs, &used);
-        let cause = cause.or_else(|| usual_cause(app, spec, reason).filter(|_| is_release_command))?;
+        let cause = cause.or_else(|| usual_cause(app, spec, reason).filter(|_| is_release_command));
+        let cause = cause.or_else(|| runtime_too_new(app, spec, reason))?;
         Some(amend(reason, "", &format!("; {cause}")))
     }
 
@@ -71,7 +72,9 @@ impl Explainer {
         let mut advice = cause
             .or_else(|| unexpanded_path(spec, reason))
             .or_else(|| if spec.web_only { preview_note(spec) } else { None })
+            .or_else(|| unexpanded_variable(spec, reason))
             .or_else(|| usual_cause(app, spec, reason))
+            .or_else(|| wrong_command(app, spec, reason))
             .map(|cause| format!("; {cause}"))
             .unwrap_or_default();
         let name = &instance.process_name;
@@ -114,6 +117,43 @@ fn unexpanded_path(spec: &Spec, reason: &str) -> Option<String> {
          .venv/bin:/usr/local/bin:/usr/bin:/bin"
             .to_owned()
     })
+}
+
+/// Advice if the app has complained about a value such as `$DATA_DIR/files`.
+fn unexpanded_variable(spec: &Spec, reason: &str) -> Option<String> {
+    let output = &reason[without_output(reason).len()..];
+    let is_quoted = |text: &str| text.starts_with("$DATA_DIR") && output.contains(text);
+    let (name, _) = spec
+        .env
+        .iter()
+        .find(|(_, it)| matches!(it, EnvValue::Plain(text) if is_quoted(text)))?;
+    Some(format!(
+        "variables in the value of {name} are not expanded; set it at the start of `run`, as in `{name}=$DATA_DIR exec COMMAND`"
+    ))
+}
+
+/// Advice if a start command that Onward has chosen cannot load the app.
+fn wrong_command(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
+    spec.lineage.detection.as_ref()?.run.as_ref()?;
+    cannot_load_app(reason).then(|| {
+        format!("the detected start command may be wrong: set the right one with `onward app set {app} --run COMMAND --no-deploy`")
+    })
+}
+
+/// Advice if a dependency does not compile, and the app has not chosen its language's version.
+fn runtime_too_new(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
+    let language = failed_native_build(reason).filter(|it| !spec.runtime.contains_key(it.id()))?;
+    let runtime = spec
+        .plan()?
+        .runtimes
+        .iter()
+        .find(|it| it.language == language.id())?;
+    Some(format!(
+        "a dependency does not compile, and may not support {language} {} yet: try an older version, as in `onward app set {app} --runtime {}={} --no-deploy`",
+        runtime.version,
+        language.id(),
+        language.older_than(&runtime.version)?
+    ))
 }
 
 /// The lines to add, if the output shows a usual cause. A service gets what it needs from its Compose file.

@@ -33,7 +33,7 @@ pub struct LogOptions {
     /// Stream the logs across restarts and releases until you press Ctrl-C
     #[arg(short, long)]
     follow: bool,
-    /// The number of recent lines to show, or `all` for all retained lines [default: 100, or all with `--grep`]
+    /// The number of recent lines to show, or `all` for all retained lines [default: 100, or all with `--grep` or `--build`]
     #[arg(short = 'n', long, visible_alias = "tail", value_name = "COUNT", value_parser = lines)]
     lines: Option<String>,
     /// Show logs since this time (such as 2h, 14:30 or yesterday), including logs of instances that have exited
@@ -87,7 +87,11 @@ pub(super) async fn run_for(session: &mut Session<'_>, app: String, arguments: L
         process,
         ..
     } = arguments;
-    let lines = if grep.is_some() && !follow { "all" } else { "100" };
+    let lines = if (grep.is_some() && !follow) || arguments.build.is_some() {
+        "all"
+    } else {
+        "100"
+    };
     let which = WhichLogs {
         follow,
         lines: arguments.lines.or(Some(lines.to_owned())),

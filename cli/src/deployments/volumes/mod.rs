@@ -211,7 +211,12 @@ async fn replace(session: &mut Session<'_>, owner: Owner, volume: &str, content:
     let started = until_serving(session, &owner).await;
     started.map_err(|failure| failure.and(&format!("\nvolume `{volume}` was {outcome}; {undo}")))?;
     session.output.done(&json!({"app": name, "volume": volume}), |_| {
-        format!("{name}: {outcome} volume `{volume}`; {undo}")
+        let stopped = if owner.app.running {
+            String::new()
+        } else {
+            format!("\nthe app is stopped; start it with `onward app start {name}`")
+        };
+        format!("{name}: {outcome} volume `{volume}`; {undo}{stopped}")
     })
 }
 

@@ -82,6 +82,13 @@ pub(super) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
             file.retain(|field, _| !["push", "previews"].contains(&field.as_str()));
         }
     }
+    // Nobody reads the warnings of an automatic deploy, and a directory's would follow a deploy with outdated settings.
+    if file.is_none() && text.is_some() && !last.is_empty() && stored.source.pushed_to().is_none() {
+        return Err(format!(
+            "the file no longer has a document with `kind: app`, `name: {}` and a `spec`; correct it, or delete it to keep the app's configuration",
+            teams::short_name(names.team, &names.app.0).unwrap_or(&names.app.0)
+        ));
+    }
     if file.is_none() && !last.is_empty() {
         let cause = if text.is_some() {
             ""

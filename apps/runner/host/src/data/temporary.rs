@@ -165,8 +165,14 @@ pub(super) fn file_names(directory: &Path) -> Vec<String> {
     if super::unsaved::is_store(directory) {
         return Vec::new();
     }
+    replicas(directory)
+        .pop()
+        .map_or_else(Vec::new, |(_, path)| names_in(path))
+}
+
+fn names_in(replica: PathBuf) -> Vec<String> {
     let mut names = BTreeSet::new();
-    let mut pending = Vec::from_iter(replicas(directory).pop().map(|(_, path)| path));
+    let mut pending = vec![replica];
     while let Some(directory) = pending.pop() {
         for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
             let name = entry.file_name().to_string_lossy().into_owned();
@@ -192,6 +198,13 @@ impl Store {
         self.folder
             .join(format!("{owner}.{SUFFIX}{suffix}"))
             .join(replica)
+    }
+
+    /// Where the databases of a stopped replica are saved, and the names of the first few. `None` if it had none.
+    pub fn saved_databases(&self, id: &InstanceId, owner: &Name) -> Option<(PathBuf, Vec<String>)> {
+        let directory = self.saved_of(id, owner, "");
+        let names = names_in(directory.clone());
+        (!names.is_empty()).then_some((directory, names))
     }
 
     /// Moves the databases that a replica has created or changed out of its directory `home`, and returns their new paths.
