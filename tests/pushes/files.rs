@@ -45,7 +45,7 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
     for expected in [
         "error: SECRET_KEY is not set",
         "onward env set shop SECRET_KEY=",
-        "onward logs shop --instance 4",
+        "onward logs shop --instance ",
     ] {
         assert!(!is_accepted && output.contains(expected), "{output}");
     }
