@@ -350,11 +350,14 @@ impl ProcessDriver {
         self.end(id, grace).await?;
         if self.data.exists() {
             let (store, home, id) = (self.data.clone(), self.home(id), id.clone());
+            let instances = self.folder.clone();
             let kept = tokio::task::spawn_blocking(move || {
                 store.keep_added_of_process(&id, &home)?;
                 if let Some(mut files) = UnsavedFiles::requested(&home) {
                     files.add_of_processes(&home);
                     files.finish();
+                    // The runner names them as soon as the replica has stopped. After an error, `clear` tries again.
+                    let _ = local::save_databases(&store, &instances, &id, &id.app);
                 }
                 Ok(())
             });
