@@ -1,4 +1,3 @@
-
 use super::*;
 use onward_statemachine::deployments::apps::{EnvValue, ProcessName, Source};
 
