@@ -373,6 +373,7 @@ impl Fixture {
                 run,
                 tree,
                 address: None,
+                port: None,
             },
             ProgramKind::Site => Program::Site {
                 site: Site {

@@ -171,7 +171,7 @@ fn commands_get_the_stop_signal_and_no_file_vanishes_unnoticed() {
     let output = push();
     assert_eq!(page(&cluster, "site", "plugins/login"), "two");
     assert_eq!(project.ok("exec site -- sort /data/stopped"), "piped\nsimple\n");
-    assert!(output.contains("`volumes: {storage: storage}`"), "{output}");
+    assert!(output.contains(" --volume storage=storage"), "{output}");
     let kept = output
         .lines()
         .find(|line| line.contains("storage/"))

@@ -50,3 +50,110 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
         assert!(!is_accepted && output.contains(expected), "{output}");
     }
 }
+
+/// The arguments of the first `onward app set` in a push's output.
+fn printed_command(output: &str) -> Vec<&str> {
+    let (_, rest) = output.split_once("`onward app set ").expect(output);
+    let words = rest.split('`').next().unwrap().split(' ');
+    let words = words.map(|word| word.trim_matches('\''));
+    ["app", "set"].into_iter().chain(words).collect()
+}
+
+#[test]
+fn the_volumes_that_a_first_push_suggests_keep_a_database_a_replaced_file_and_the_home_directory() {
+    let (cluster, clone) = (Cluster::start(1), Clone::new());
+    let push = format!("push {}/git/shop main", cluster.nodes[0].http);
+    let server = "import os, sqlite3, http.server as http
+database = sqlite3.connect('shop.db', isolation_level=None)
+database.executescript('pragma journal_mode=wal; create table if not exists starts(n); insert into starts values (1)')
+count = database.execute('select count(*) from starts').fetchone()[0]
+os.makedirs(os.path.expanduser('~/.shop'), exist_ok=True)
+with open(os.path.expanduser('~/.shop/starts'), 'a') as file: file.write(str(count))
+earlier = open('state.json').read() if os.path.exists('state.json') else ''
+with open('state.tmp', 'w') as file: file.write(earlier + str(count))
+os.rename('state.tmp', 'state.json')
+http.HTTPServer((os.environ['HOST'], int(os.environ['PORT'])), http.SimpleHTTPRequestHandler).serve_forever()
+";
+    clone.write("server", server);
+    clone.write("Procfile", "web: exec python3 server\n");
+    clone.commit("two");
+    let output = clone.git(&push);
+    let command = printed_command(&output);
+    assert_eq!(
+        command.join(" "),
+        "app set shop --volume shop-db=file:shop.db --volume state-json=file:state.json --volume shop=~/.shop"
+    );
+    let starts = || cluster.ok(&["exec", "shop", "--", "sh", "-c", "cat state.json ~/.shop/starts"]);
+    cluster.ok(&command);
+    assert_eq!(starts(), "1212");
+
+    cluster.ok(&["app", "backup", "shop"]);
+    clone.write("change", "");
+    clone.commit("three");
+    let output = clone.git(&push);
+    assert!(!output.contains("--volume"), "{output}");
+    assert_eq!(starts(), "123123");
+    cluster.ok(&["app", "restore", "shop", "--yes"]);
+    assert_eq!(starts(), "123123", "the backup lacks the second start");
+}
+
+#[test]
+fn an_app_that_ignores_its_port_runs_once_that_is_declared_and_never_on_the_port_of_another_server() {
+    let (cluster, clone) = (Cluster::start(1), Clone::new());
+    let push = format!("push {}/git/shop main", cluster.nodes[0].http);
+    let port = onward_ports::Reservation::loopback().unwrap().port();
+    clone.write(
+        "onward.yaml",
+        "kind: app\nname: shop\nspec: {drain_ms: 0, health: {deadline_ms: 3000}}\n",
+    );
+    clone.write(
+        "Procfile",
+        &format!("web: exec python3 -m http.server -b 127.0.0.1 {port}\n"),
+    );
+    clone.commit("two");
+    let (is_accepted, output) = clone.try_git(&push);
+    assert!(!is_accepted, "{output}");
+    cluster.ok(&printed_command(&output));
+    clone.git(&push);
+    cluster.ok(&["app", "restart", "shop"]);
+    std::net::TcpStream::connect(("127.0.0.1", port)).unwrap();
+    let refusal = |arguments: &[&str]| {
+        let output = cluster.cli(arguments);
+        assert!(!output.status.success());
+        String::from_utf8(output.stderr).unwrap()
+    };
+
+    let other = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let taken = other.local_addr().unwrap().port().to_string();
+    let output = refusal(&["app", "set", "shop", "--port", &taken]);
+    assert!(output.contains("is in use on this node"), "{output}");
+    let output = refusal(&[
+        "app",
+        "set",
+        "shop",
+        "--port",
+        &port.to_string(),
+        "--replicas",
+        "2",
+    ]);
+    assert!(output.contains("only a single-instance app"), "{output}");
+}
+
+#[test]
+fn a_push_points_at_a_guessed_start_command_that_is_wrong() {
+    let (cluster, clone) = (Cluster::start(1), Clone::new());
+    let push = format!("push {}/git/shop main", cluster.nodes[0].http);
+    clone.git("rm Procfile");
+    clone.write("main.py", "print('usage: main.py serve')\n");
+    clone.commit("two");
+    clone.refused(&push, "the detected start command may be wrong");
+    let server = "import os, http.server as http
+class Handler(http.BaseHTTPRequestHandler):
+    def do_HEAD(self): self.send_error(404)
+http.HTTPServer((os.environ['HOST'], int(os.environ['PORT'])), Handler).serve_forever()
+";
+    clone.write("main.py", server);
+    clone.commit("three");
+    let output = clone.git(&push);
+    assert!(output.contains("the detected start command is wrong"), "{output}");
+}

@@ -221,7 +221,7 @@ impl Commands {
             reason: format!("{what} failed: {}", failure.reason),
             ..failure
         })?;
-        Ok(unsaved_files::warning(what, spec, &unsaved))
+        Ok(unsaved_files::warning(what, app, spec, &unsaved))
     }
 
     async fn run_once(

@@ -4,13 +4,14 @@
 use crate::artifacts::{Artifacts, source_inputs};
 use crate::failure::Failure;
 use crate::sources::Code;
+use crate::unsaved_files::shell_word;
 use onward_runner_builds::{BuildError, Dockerfile};
 use onward_runner_detect::{
     Detected, Directory, Language, Requirement, Tree, check_member, detect, detect_dependencies,
     unused_deployment_files,
 };
 use onward_runner_drivers::{ProgramKind, Registry};
-use onward_statemachine::deployments::apps::{DIRECTORY, Detection, Site, Source, SourceId, Spec};
+use onward_statemachine::deployments::apps::{DIRECTORY, Detection, Name, Site, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{Install, Plan, Runtime};
 use onward_statemachine::deployments::releases::Release;
 use std::path::Path;
@@ -55,7 +56,7 @@ impl Detector {
         let inputs = source_inputs(&spec.inputs(commit.clone()));
         let tree = self.artifacts.make_tree(code, &inputs).await?;
         let previous = serving.and_then(|release| release.spec.plan());
-        let detection = self.detect_in(&tree, spec, previous).await?;
+        let detection = self.detect_in(code.app, &tree, spec, previous).await?;
         let mut installs = detection.plan.iter().flat_map(|plan| &plan.installs);
         let installs_packages = installs.any(|install| install.outputs.iter().any(|it| it == "node_modules"));
         if let Some(directory) = &spec.directory
@@ -76,6 +77,7 @@ impl Detector {
 
     async fn detect_in(
         &self,
+        app: &Name,
         tree: &Path,
         spec: &Spec,
         previous: Option<&Plan>,
@@ -103,9 +105,7 @@ impl Detector {
         };
         let mut found = found.map_err(Failure::permanent)?;
         found.require(&spec.runtime);
-        if spec.before.is_some() {
-            found.note_release_command();
-        }
+        found.notes.extend(next_steps(app, spec, &found));
         if let Some(command) = &spec.install {
             found.install_with(command);
         }
@@ -120,13 +120,15 @@ impl Detector {
         }
         let runs = found.has_procfile || found.run.is_some() || found.site.is_some();
         if !runs && spec.reads_procfile() && spec.workers.is_empty() {
-            return Err(Failure::permanent(no_command(&found, has_dockerfile)));
+            return Err(Failure::permanent(no_command(app, &found, has_dockerfile)));
         }
 
         let mut warnings = Vec::new();
         if has_dockerfile {
-            warnings
-                .push("the Dockerfile is not used, because this node has no container runtime".to_owned());
+            warnings.push(format!(
+                "the Dockerfile is not used, because this node has no container runtime{}",
+                dockerfile_hint(&found)
+            ));
         }
         let runtimes = match self.runtimes(spec, &found, previous, &mut warnings).await {
             Err(BuildError::Runtime(missing)) if !spec.runtime.is_empty() || spec.install.is_some() => {
@@ -160,7 +162,7 @@ impl Detector {
             || !spec.system_packages.is_empty()
             || container.volumes.values().any(|path| path.starts_with('/'))
             || container.options.require_container()
-            || container.cpu_milli.or(container.port.map(u32::from)).is_some();
+            || container.cpu_milli.is_some();
         let ran_on_node = previous.is_some_and(|plan| plan.image.is_none());
         let previous = previous.map_or(&[][..], |plan| &plan.runtimes);
         if self.drivers.can_run(ProgramKind::Image) && (requires_container || !ran_on_node) {
@@ -305,10 +307,44 @@ fn checked(spec: &Spec, detection: Detection) -> Result<Detection, Failure> {
     Ok(detection)
 }
 
-fn no_command(found: &Detected, has_dockerfile: bool) -> String {
+/// The settings that the source seems to need, and that the app does not have yet.
+fn next_steps(app: &Name, spec: &Spec, found: &Detected) -> Vec<String> {
+    let mut steps = Vec::new();
+    if let Some(command) = found
+        .migrate
+        .as_ref()
+        .filter(|_| spec.before.is_none() && !spec.run.contains("migrate"))
+    {
+        steps.push(format!(
+            "Database migrations do not run automatically. To run them at each deploy: onward app set {app} --release-command {} --no-deploy",
+            shell_word(command)
+        ));
+    }
+    if let Some(name) = found
+        .hosts_variable
+        .as_ref()
+        .filter(|it| !spec.env.contains_key(*it))
+    {
+        steps.push(format!(
+            "The app reads its allowed host names from {name}. To set them: onward env set {app} {name}=HOST --no-deploy"
+        ));
+    }
+    steps
+}
+
+fn dockerfile_hint(found: &Detected) -> String {
+    let hint = found
+        .dockerfile_command
+        .as_ref()
+        .map(|command| format!("; its start command is `{command}`"));
+    hint.unwrap_or_default()
+}
+
+fn no_command(app: &Name, found: &Detected, has_dockerfile: bool) -> String {
     let cause = match found.languages.first() {
-        _ if has_dockerfile => "the source has a Dockerfile, but no node has a container runtime (install Docker or Podman)".to_owned(),
+        Some(first) if has_dockerfile => format!("detected {}, but no start command, and no node has a container runtime for the Dockerfile{}", first.language, dockerfile_hint(found)),
         Some(first) => format!("detected {}, but no start command", first.language),
+        None if has_dockerfile => "the source has a Dockerfile, but no node has a container runtime (install Docker or Podman)".to_owned(),
         None if !found.installs.is_empty() => "detected dependencies, but no start command".to_owned(),
         None => "the source has no Dockerfile, Procfile, index.html or dependency file of a supported language (if the app is in a subdirectory, set `directory`)".to_owned(),
     };
@@ -319,7 +355,7 @@ fn no_command(found: &Detected, has_dockerfile: bool) -> String {
             .map(|note| format!(". {}", note.trim_end_matches('.'))),
     );
     format!(
-        "cannot detect how to run the app: {cause}; add a Procfile with the line `web: COMMAND`, or set `run`{notes}"
+        "cannot detect how to run the app: {cause}; add a Procfile with the line `web: COMMAND`, or run `onward app set {app} --run 'COMMAND' --no-deploy`, with a command that listens on $HOST and $PORT{notes}"
     )
 }
 

@@ -63,6 +63,9 @@ impl Orders {
         self.programs
             .set_up((&id.app, id.release), spec, &mut program, &mut env)
             .await?;
+        if let Program::Tree { port, .. } = &mut program {
+            port.take_if(|_| !process.is_web());
+        }
         let assignment = self.link.assignment();
         if let (Program::Image(contained), Some(app)) = (&mut program, assignment.apps.get(&id.app)) {
             let spec = app.running_as(id.release);

@@ -123,6 +123,7 @@ impl Programs {
                 volumes: spec.container.volumes.clone(),
                 files: BTreeMap::new(),
                 address,
+                port: spec.fixed_port(),
             },
             (None, Artifact::Image(id)) => Program::Image(Contained {
                 image: id,

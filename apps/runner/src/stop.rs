@@ -186,13 +186,14 @@ impl Stopper {
         }
         self.drivers.stop(id, grace).await.map_err(CallError::transient)?;
         if let Some((app, destination)) = app.zip(unsaved) {
-            let files = unsaved_files::warning("the previous replica", &app.declared, &destination);
+            let files = unsaved_files::warning("the previous replica", &id.app, &app.declared, &destination);
             if let Some(text) = &files {
                 self.drivers.append_log(id, &format!("onward: {text}\n")).await;
             }
             // The driver has named these in the log.
             let databases = self.store.saved_databases(id, app.declared.data_owner(&id.app));
-            let databases = databases.map(|saved| unsaved_files::database_warning(&app.declared, saved));
+            let databases = databases
+                .map(|saved| unsaved_files::database_warning(&id.app, &app.declared, saved, &destination));
             if assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL {
                 for text in databases.into_iter().chain(files) {
                     let id = successor(id, app).unwrap_or(id).clone();

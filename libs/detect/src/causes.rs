@@ -14,6 +14,7 @@ const DATABASES: [(&str, &[&str], &str); 4] = [
     ("redis", &["6379"], "REDIS_URL"),
     ("mongodb", &["27017"], "MONGODB_URI"),
 ];
+const VARIABLES_MAX: usize = 5;
 const UNSET: [&str; 3] = [
     r#"(?:KeyError:|key not found:|nil for key) ['"]([A-Z][A-Z0-9_]{2,60})['"]"#,
     r#"\b([A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,40})\b['"`:]* (?i:(?:(?:env|environment) )?(?:var |variable |setting )?(?:is |was )?(?:not set|not defined|not found|undefined|missing|required|must be (?:set|defined|provided)|must not be empty|unbound variable|parameter not set))"#,
@@ -24,23 +25,115 @@ const UNSET: [&str; 3] = [
 pub enum Cause {
     /// The kind of add-on, and the variable with its URL.
     MissingDatabase(&'static str, &'static str),
-    MissingVariable(String),
+    MissingVariables(Vec<String>),
+    MissingTable,
+    PortInUse,
     /// As the app has named it.
     MissingDirectory(String),
     /// SQLite does not name the file.
     MissingDatabaseFile,
 }
 
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum BuildCause {
+    /// The problem, and the build variable that solves it.
+    NeedsSetting(&'static str, &'static str),
+    MissingVariable(String),
+    /// With the command that updates it.
+    OutdatedLockFile(&'static str),
+    /// By its name in Debian.
+    MissingPackage(&'static str),
+}
+
+const BUILD_CAUSES: [(&str, BuildCause); 11] = [
+    (
+        "ERR_OSSL_EVP_UNSUPPORTED",
+        BuildCause::NeedsSetting(
+            "the build uses an old version of webpack",
+            "NODE_OPTIONS=--openssl-legacy-provider",
+        ),
+    ),
+    (
+        "ERESOLVE",
+        BuildCause::NeedsSetting(
+            "npm cannot satisfy the peer dependencies",
+            "npm_config_legacy_peer_deps=true",
+        ),
+    ),
+    (
+        "JavaScript heap out of memory",
+        BuildCause::NeedsSetting(
+            "Node.js has run out of memory",
+            "NODE_OPTIONS=--max-old-space-size=4096",
+        ),
+    ),
+    (
+        "can only install packages when|npm error code EUSAGE",
+        BuildCause::OutdatedLockFile("npm install"),
+    ),
+    (
+        "ERR_PNPM_OUTDATED_LOCKFILE",
+        BuildCause::OutdatedLockFile("pnpm install"),
+    ),
+    (
+        "lockfile needs to be updated|lockfile would have been modified",
+        BuildCause::OutdatedLockFile("yarn install"),
+    ),
+    (
+        r"changed significantly since poetry\.lock",
+        BuildCause::OutdatedLockFile("poetry lock"),
+    ),
+    (r"pg_config|libpq-fe\.h", BuildCause::MissingPackage("libpq-dev")),
+    (
+        r"(?:mysql|mariadb)_config|MYSQLCLIENT_CFLAGS",
+        BuildCause::MissingPackage("libmariadb-dev"),
+    ),
+    (r"lber\.h|ldap\.h", BuildCause::MissingPackage("libldap-dev")),
+    (r"sasl\.h", BuildCause::MissingPackage("libsasl2-dev")),
+];
+
+/// The variables that the output reports as missing, in its order.
+fn missing_variables(output: &str, is_set: impl Fn(&str) -> bool) -> Vec<String> {
+    let mut names = Vec::new();
+    for name in UNSET.iter().flat_map(|pattern| captures(pattern, output)) {
+        let is_error_code = name.starts_with("ERR_") || name.ends_with("_NOT_FOUND");
+        if !is_set(&name) && !is_error_code && !names.contains(&name) && names.len() < VARIABLES_MAX {
+            names.push(name);
+        }
+    }
+    names
+}
+
+/// `is_set` tells whether the build has a variable.
+pub fn find_build_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<BuildCause> {
+    let mut known = BUILD_CAUSES.into_iter();
+    if let Some((_, cause)) = known.find(|(pattern, _)| regex(pattern).is_match(output)) {
+        return Some(cause);
+    }
+    // A compiler reports its undefined macros in the same words.
+    if too_new_language(output).is_some() {
+        return None;
+    }
+    missing_variables(output, is_set)
+        .into_iter()
+        .next()
+        .map(BuildCause::MissingVariable)
+}
+
 /// `is_set` tells whether the app has a variable.
 pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> {
-    let names = UNSET.iter().flat_map(|pattern| captures(pattern, output));
-    let mut names =
-        names.filter(|name| !is_set(name) && !name.starts_with("ERR_") && !name.ends_with("_NOT_FOUND"));
-    if let Some(name) = names.next() {
-        return Some(match DATABASES.iter().find(|(.., variable)| *variable == name) {
+    let names = missing_variables(output, is_set);
+    if let Some(first) = names.first() {
+        return Some(match DATABASES.iter().find(|(.., variable)| variable == first) {
             Some(&(kind, _, variable)) => Cause::MissingDatabase(kind, variable),
-            None => Cause::MissingVariable(name),
+            None => Cause::MissingVariables(names),
         });
+    }
+    if regex(r#"no such table|relation "\w+" does not exist|Table '[\w.]+' doesn't exist"#).is_match(output) {
+        return Some(Cause::MissingTable);
+    }
+    if regex("EADDRINUSE|Address already in use").is_match(output) {
+        return Some(Cause::PortInUse);
     }
     let is_refused = regex(r"(?i)refused|connect.*(failed|error)|(can't|cannot|could not|unable to) connect");
     let is_local = regex(r"localhost|127\.0\.0\.1|::1|socket");
@@ -73,7 +166,7 @@ pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> 
     // Python has one message for files and directories. A name without an extension is usually a directory.
     let without_extension = || {
         capture(
-            r"No such file or directory: '([A-Za-z0-9_./-]{1,300}/[A-Za-z0-9_-]{1,60})'",
+            r"(?:No such file or directory|Permission denied): '([A-Za-z0-9_./-]{0,300}/[A-Za-z0-9_-]{1,60})'",
             output,
         )
     };
@@ -83,17 +176,18 @@ pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> 
         .map(Cause::MissingDirectory)
 }
 
-/// Whether a server has not found the app's code.
+/// Whether a server has not found the app's code, or a program has only printed its usage.
 pub fn cannot_load_app(output: &str) -> bool {
-    regex("ModuleNotFoundError|Error loading ASGI app|Failed to find attribute|Cannot find module")
+    regex(r"ModuleNotFoundError|Error loading ASGI app|Failed to find attribute|Cannot find module|required positional argument|\b[Uu]sage: |Commands:|--help")
         .is_match(output)
 }
 
-/// The language of a dependency whose C or Rust code did not compile.
-pub fn failed_native_build(output: &str) -> Option<Language> {
+/// The language for which a dependency does not compile, or which has removed something that the app uses.
+pub fn too_new_language(output: &str) -> Option<Language> {
     [
-        ("Failed to build|Failed building wheel|metadata-generation-failed|Getting requirements to build wheel", Language::Python),
-        ("gyp ERR!", Language::Node),
+        ("Failed to build|Failed building wheel|metadata-generation-failed|Getting requirements to build wheel|ChefBuildError|PEP517 build", Language::Python),
+        (r"No module named '(?:imp|distutils|pkg_resources|cgi|crypt|imghdr|audioop|asyncore|smtpd|pipes|telnetlib)'|has no attribute 'ImpImporter'", Language::Python),
+        (r"gyp ERR!|SlowBuffer|util\.is\w+ is not a function|createCipher is not|Unexpected identifier 'assert'", Language::Node),
     ]
     .into_iter()
     .find_map(|(pattern, language)| regex(pattern).is_match(output).then_some(language))
@@ -105,16 +199,42 @@ mod tests {
 
     #[test]
     fn a_dependency_that_does_not_compile_leads_to_an_older_version() {
-        let older = |output, version| failed_native_build(output)?.older_than(version);
+        let older = |output, version| too_new_language(output)?.older_than(version);
         assert_eq!(older("Failed to build greenlet", "3.13.0"), Some("3.11"));
         assert_eq!(older("npm error gyp ERR! not ok", "26.15.1"), Some("22"));
         assert_eq!(older("Failed to build greenlet", "3.7.17"), None);
+        assert_eq!(older("No module named 'imghdr'", "3.13.0"), Some("3.11"));
         assert_eq!(older("SyntaxError", "3.13.0"), None);
     }
 
     #[test]
+    fn the_failures_of_builds_are_recognized() {
+        for (output, expected) in [
+            (
+                "Error: pg_config executable not found.\nFailed to build psycopg2",
+                Some(BuildCause::MissingPackage("libpq-dev")),
+            ),
+            (
+                "ERR_PNPM_OUTDATED_LOCKFILE Cannot install",
+                Some(BuildCause::OutdatedLockFile("pnpm install")),
+            ),
+            (
+                "Error: APP_URL is not defined",
+                Some(BuildCause::MissingVariable("APP_URL".to_owned())),
+            ),
+            ("error: V8_API is not defined\ngyp ERR! not ok", None),
+        ] {
+            assert_eq!(find_build_cause(output, |_| false), expected, "{output}");
+        }
+    }
+
+    #[test]
     fn the_messages_of_common_runtimes_are_recognized() {
-        let variable = |name: &str| Some(Cause::MissingVariable(name.to_owned()));
+        let variable = |name: &str| {
+            Some(Cause::MissingVariables(
+                name.split(' ').map(str::to_owned).collect(),
+            ))
+        };
         let postgres = Some(Cause::MissingDatabase("postgres", "DATABASE_URL"));
         for (output, expected) in [
             ("KeyError: 'SECRET_KEY'", variable("SECRET_KEY")),
@@ -125,6 +245,19 @@ mod tests {
             ("Set the API_TOKEN environment variable", variable("API_TOKEN")),
             ("start.sh: 1: APP_KEY: parameter not set", variable("APP_KEY")),
             ("KeyError: 'PRESENT'", None),
+            (
+                "JWT_SECRET: undefined\nSITE_URL is required",
+                variable("JWT_SECRET SITE_URL"),
+            ),
+            ("OperationalError: no such table: user", Some(Cause::MissingTable)),
+            (
+                "listen EADDRINUSE: address already in use :::3000",
+                Some(Cause::PortInUse),
+            ),
+            (
+                "Permission denied: '/datastore'",
+                Some(Cause::MissingDirectory("/datastore".to_owned())),
+            ),
             (
                 "error: Environment variable not found: DATABASE_URL.",
                 postgres.clone(),

@@ -1,10 +1,10 @@
 //! Decides which of a tree's languages runs the app, and merges their plans.
 
 use crate::plan::Plan;
-use crate::source::{Source, file_name};
+use crate::source::{Source, file_name, regex};
 use crate::{
-    DetectError, Detected, Language, Site, Tree, generators, go, heroku, node, php, python, ruby, rust,
-    unused,
+    DetectError, Detected, Language, Site, Tree, dockerfile, generators, go, heroku, node, php, python, ruby,
+    rust, unused,
 };
 
 type Detector = fn(&Source<'_>) -> Result<Option<Plan>, DetectError>;
@@ -60,6 +60,7 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
     let mut detected = Detected {
         has_dockerfile: source.exists("Dockerfile"),
         has_procfile: source.procfile.is_some(),
+        dockerfile_command: dockerfile::command(source),
         notes: unused::deployment_files(source),
         ..Detected::default()
     };
@@ -118,6 +119,13 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
         return Ok(detected);
     }
 
+    if !source.has_command && plans.iter().all(|plan| plan.run.is_none() && plan.site.is_none()) {
+        for plan in &mut plans {
+            let command = dockerfile::portable_command(source, &plan.programs);
+            plan.run = command.map(|it| format!("exec {it}")).or(plan.fallback.take());
+        }
+    }
+
     let named_in_procfile = plans.iter().position(|plan| mentions(web, &plan.programs));
     let main = named_in_procfile
         .or_else(|| plans.iter().position(|plan| plan.is_server))
@@ -131,6 +139,13 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
     {
         detected.run = first.run.clone();
         detected.site = first.site.clone();
+    }
+    if detected.site.is_none()
+        && let Some(first) = plans.first()
+    {
+        let migrates = regex(r"(?m)^release:|migrat|upgrade").is_match(procfile);
+        detected.migrate = first.migrate.clone().filter(|_| !migrates);
+        detected.hosts_variable.clone_from(&first.hosts_variable);
     }
     if detected.site.is_some() {
         plans.truncate(1);

@@ -110,6 +110,7 @@ fn hugo(source: &Source<'_>) -> Result<Vec<Plan>, DetectError> {
     let mut plan = Plan::new(Requirement {
         language: Language::Go,
         constraint: String::new(),
+        tested: None,
         file: None,
     });
     plan.needs_runtime = false;

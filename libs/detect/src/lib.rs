@@ -5,6 +5,8 @@
 
 mod causes;
 mod combine;
+mod dockerfile;
+mod examples;
 mod generators;
 mod go;
 mod heroku;
@@ -27,8 +29,9 @@ mod version;
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use causes::{Cause, cannot_load_app, failed_native_build, find_cause};
+pub use causes::{BuildCause, Cause, cannot_load_app, find_build_cause, find_cause, too_new_language};
 pub use combine::{detect, detect_dependencies};
+pub use examples::missing_settings_file;
 pub use heroku::AppJson;
 pub use node::workspace::check_member;
 pub use script::build_script;
@@ -94,6 +97,8 @@ pub struct Requirement {
     pub constraint: String,
     /// The file that specifies the constraint.
     pub file: Option<String>,
+    /// The release series that the authors use, if the constraint allows several.
+    pub tested: Option<String>,
 }
 
 /// A step that installs dependencies.
@@ -141,6 +146,12 @@ pub struct Detected {
     pub env: BTreeMap<String, String>,
     /// The add-ons that the dependencies suggest: `postgres`, `mariadb`, `redis`, `mongodb`.
     pub addons: Vec<String>,
+    /// The command that migrates the app's database, unless the Procfile does that.
+    pub migrate: Option<String>,
+    /// The variable that lists the host names which the app accepts.
+    pub hosts_variable: Option<String>,
+    /// For display: what the Dockerfile starts.
+    pub dockerfile_command: Option<String>,
     /// Warnings for the person who deploys.
     pub notes: Vec<String>,
 }

@@ -4,14 +4,7 @@ use crate::shell::quote;
 use crate::{Detected, Install, Language, Requirement, python};
 use std::collections::BTreeMap;
 
-pub(crate) const MIGRATIONS_NOTE: &str = "Django migrations do not run automatically.";
-
 impl Detected {
-    /// Withdraws the advice to add a release command.
-    pub fn note_release_command(&mut self) {
-        self.notes.retain(|note| !note.starts_with(MIGRATIONS_NOTE));
-    }
-
     /// `versions` are by [`Language::id`]. A language that was not detected is added.
     pub fn require(&mut self, versions: &BTreeMap<String, String>) {
         for language in Language::ALL {
@@ -22,6 +15,7 @@ impl Detected {
                 language,
                 constraint: version.clone(),
                 file: Some("the app's `runtime` field".to_owned()),
+                tested: None,
             };
             if let Some(detected) = self.languages.iter_mut().find(|it| it.language == language) {
                 *detected = requirement;

@@ -13,6 +13,10 @@ pub(crate) struct Plan {
     pub(crate) installs: Vec<Install>,
     pub(crate) build: Option<String>,
     pub(crate) run: Option<String>,
+    /// A start command for a tree that has neither `run` nor a site.
+    pub(crate) fallback: Option<String>,
+    pub(crate) migrate: Option<String>,
+    pub(crate) hosts_variable: Option<String>,
     pub(crate) site: Option<Site>,
     /// Whether there clearly is a server: a server framework and an entry point.
     pub(crate) is_server: bool,
@@ -34,6 +38,9 @@ impl Plan {
             installs: Vec::new(),
             build: None,
             run: None,
+            fallback: None,
+            migrate: None,
+            hosts_variable: None,
             site: None,
             is_server: false,
             programs: Vec::new(),
@@ -65,6 +72,8 @@ impl Plan {
         };
         self.build = member.build.map(|build| format!("{enter} || exit; {build}"));
         self.run = member.run.map(|run| format!("{enter} && {run}"));
+        self.migrate = member.migrate.map(|migrate| format!("{enter} && {migrate}"));
+        self.hosts_variable = member.hosts_variable;
         self.site = member.site.map(|site| Site {
             directory: format!("{directory}/{}", site.directory),
             ..site

@@ -53,7 +53,20 @@ impl Requirement {
             language,
             constraint: constraint.unwrap_or_default(),
             file: file.map(str::to_owned),
+            tested: None,
         }
+    }
+
+    /// Prefers the series of the first of these versions that fits and that Onward knows.
+    pub(crate) fn tested_with(mut self, versions: impl IntoIterator<Item = Option<String>>) -> Self {
+        let length = series_length(self.language);
+        let numbers = |text: &str| Partial::parse(text).map(|it| it.truncated(length).numbers);
+        let known = versions.into_iter().flatten().filter_map(|version| {
+            let mut all = series(self.language).iter();
+            all.find(|it| numbers(it) == numbers(&version))
+        });
+        self.tested = known.copied().find(|it| self.accepts(it)).map(str::to_owned);
+        self
     }
 
     /// Whether a version such as `3.12.4` fits. A series such as `3.12` fits if any of its releases does.
@@ -69,7 +82,7 @@ impl Requirement {
             .any(|range| !intersect(range, &version.all()).is_empty())
     }
 
-    /// The version to install, such as `3.13` or `22`: Onward's default if it fits, otherwise the best that does.
+    /// The version to install, such as `3.13` or `22`: the tested one or Onward's default if it fits, otherwise the best that does.
     pub fn preferred(&self) -> String {
         let known = series(self.language);
         let ranges = self.ranges().unwrap_or_else(|| vec![ANY]);
@@ -85,7 +98,13 @@ impl Requirement {
                 numbers.join(".")
             })
         });
-        let mut candidates = known.iter().map(|text| (*text).to_owned()).chain(derived);
+        let known_versions = known.iter().map(|text| (*text).to_owned());
+        let mut candidates = self
+            .tested
+            .clone()
+            .into_iter()
+            .chain(known_versions)
+            .chain(derived);
         candidates.find(fits).unwrap_or_else(|| known[0].to_owned())
     }
 

@@ -64,6 +64,19 @@ impl Reservation {
         }
     }
 
+    /// Reserves this TCP port, unless it is reserved or a server listens there. Closed connections do not count.
+    ///
+    /// # Errors
+    /// If no socket can be created, or the address is not one of this machine.
+    pub fn if_free(address: SocketAddr) -> io::Result<Option<Reservation>> {
+        let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+        socket.set_reuse_address(true)?;
+        match socket.bind(&address.into()) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => Ok(None),
+            bound => bound.and_then(|()| Reservation::of(address)),
+        }
+    }
+
     /// Reserves the port of this address, even if a server listens there. Returns `None` if it is already reserved.
     ///
     /// # Errors

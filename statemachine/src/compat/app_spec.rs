@@ -339,7 +339,12 @@ impl apps::Spec {
 
     /// Whether an agent of 0.3.0 would build or run it incorrectly.
     pub fn needs_level_13_agent(&self) -> bool {
-        !self.runtime.is_empty() || self.install.is_some() || self.container.options.files().next().is_some()
+        let mut volumes = self.container.volumes.values();
+        !self.runtime.is_empty()
+            || self.install.is_some()
+            || self.container.options.files().next().is_some()
+            || self.fixed_port().is_some()
+            || volumes.any(|path| apps::VolumePath::parse(path).is_for_processes())
     }
 
     /// Unsets the fields that an agent of 0.3.0 cannot decode. It runs the app as that release did.

@@ -115,11 +115,25 @@ impl Runtimes {
     ) -> Result<String, BuildError> {
         let language = requirement.language;
         let _lock = self.locks.get(language.id()).lock_owned().await;
-        let preferred = series(language, &requirement.preferred());
-        let is_preferred =
-            |version: &str| series(language, version) == preferred && requirement.accepts(version);
-        if let Ok(found) = self.find(language, user, is_preferred).await {
-            return Ok(found.version);
+        let usual = Requirement {
+            tested: None,
+            ..requirement.clone()
+        };
+        for wanted in [requirement.preferred(), usual.preferred()] {
+            let is_wanted = |version: &str| {
+                series(language, version) == series(language, &wanted) && requirement.accepts(version)
+            };
+            if let Ok(found) = self.find(language, user, is_wanted).await {
+                return Ok(found.version);
+            }
+            // Any other version that is here may be too new for the app's dependencies.
+            if may_install && requirement.tested.as_ref() == Some(&wanted) {
+                match self.install(language, &wanted, user).await {
+                    Ok(found) if requirement.accepts(&found.version) => return Ok(found.version),
+                    Ok(_) => {}
+                    Err(error) => tracing::warn!(%error, "choosing another version of the language"),
+                }
+            }
         }
         let rejected = match self
             .find(language, user, |version| requirement.accepts(version))
@@ -129,10 +143,7 @@ impl Runtimes {
             Err(rejected) => rejected,
         };
         if may_install {
-            return Ok(self
-                .install(language, &requirement.preferred(), user)
-                .await?
-                .version);
+            return Ok(self.install(language, &usual.preferred(), user).await?.version);
         }
         let mut wanted = format!("{language} {}", requirement.constraint)
             .trim_end()

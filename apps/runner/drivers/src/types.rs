@@ -41,6 +41,8 @@ pub enum Program {
         files: BTreeMap<String, onward_node::Unsealed>,
         /// Where it listens, if not where other machines reach it.
         address: Option<IpAddr>,
+        /// Its port, if the driver must not choose one.
+        port: Option<u16>,
     },
     /// Files that this node serves itself.
     Site {
@@ -247,6 +249,8 @@ pub enum DriverError {
     /// The program does not match the capabilities of the driver.
     #[error("internal error: this node cannot run this type of app ({0:?})")]
     Unsupported(ProgramKind),
+    #[error("port {0} is in use on this node; give the app another `port`, or let it listen on $PORT")]
+    PortInUse(u16),
     /// The instance still runs after SIGKILL.
     #[error("instance {id} is still running after SIGKILL")]
     KillFailed { id: InstanceId },

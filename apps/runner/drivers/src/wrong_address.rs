@@ -26,6 +26,8 @@ pub struct WrongAddress {
     pub reason: String,
     /// Whether the app has its assigned port, at another address: no further change is to be expected.
     pub right_port: bool,
+    /// The lowest port that an app outside a container could declare.
+    pub port: Option<u16>,
 }
 
 /// Whether an app with these sockets listens, but not at its assigned address.
@@ -45,6 +47,12 @@ pub fn detect(assigned: &Process, activity: &Activity) -> Option<WrongAddress> {
             "the app is listening on {} instead of {assigned}",
             listens.join(" and ")
         ),
+        port: activity
+            .listens
+            .iter()
+            .map(SocketAddr::port)
+            .filter(|port| *port >= 1024)
+            .min(),
         right_port: activity
             .listens
             .iter()

@@ -133,7 +133,7 @@ fn copy_folder(from: &Path, to: &Path, installed: bool, depth: usize) -> io::Res
 }
 
 /// Copies a file with its time, by which web servers and interpreters know whether it changed.
-fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn copy_file(from: &Path, to: &Path) -> io::Result<()> {
     let (mut from, mut to) = (open(from, OFlag::O_NONBLOCK)?, File::create_new(to)?);
     let metadata = from.metadata()?;
     io::copy(&mut from, &mut to)?;

@@ -1,5 +1,6 @@
 //! Whether a new instance may serve: it answers its health check at its assigned address, and has not ended.
 
+use super::explain::usual_cause;
 use super::service::has_no_port;
 use super::{Replica, StepEnd, completes, early_exit, exit_reason};
 use crate::commands::Commands;
@@ -7,13 +8,14 @@ use crate::failure::Failure;
 use crate::health::{self, Unhealthy};
 use crate::platform::Platform;
 use crate::scratch::Scratch;
-use crate::{Link, LocalIngress, Report, Settings};
+use crate::{Link, LocalIngress, Report, Settings, unsaved_files};
 use onward_formats::reason::{last_line, without_output};
 use onward_node::Live;
-use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry, wrong_address};
-use onward_runner_host::data::database_in_tmp;
+use onward_runner_drivers::wrong_address::{self, WrongAddress};
+use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry};
+use onward_runner_host::data::{database_in_tmp, suggest_volumes};
 use onward_runner_host::user::User;
-use onward_statemachine::deployments::apps::{GROUPS_FEATURE_LEVEL, Probe, Protocol, Spec};
+use onward_statemachine::deployments::apps::{GROUPS_FEATURE_LEVEL, Name, Probe, Protocol, Spec};
 use onward_statemachine::deployments::instances::{Kind, Process, Progress, Rollout};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
@@ -62,39 +64,23 @@ impl Checker {
             }
             self.until_image_is_healthy(id, spec).await?;
             health::until_healthy(&target, &release.spec.health).await?;
-            // Servers such as Gunicorn listen before they load the app, and exit if that fails.
             if is_deploy && spec.detect && spec.protocol == Protocol::Http && spec.health.probe == Probe::Tcp
             {
-                let deadline = Duration::from_millis(spec.health.deadline_ms);
-                match tokio::time::timeout(deadline, health::home_status(&target)).await {
-                    Ok(None) => tokio::time::sleep(WORKER_RUNS).await,
-                    // An API may have no home page, or require a token.
-                    Ok(Some(status)) if matches!(status.as_u16(), 400 | 421 | 500 | 502..) => {
-                        let host = target.host.as_deref().unwrap_or(&target.address);
-                        self.warn(id, format!("the app returned {status} for {host}/; check its allowed hosts and `onward logs {}`, and set a health path to reject such releases", id.app)).await;
-                    }
-                    Ok(Some(status))
-                        if status.as_u16() == 404
-                            && spec.lineage.detection.as_ref().is_some_and(|it| it.run.is_some()) =>
-                    {
-                        self.warn(id, "the app returned 404 for /; if it has a home page, the detected start command is wrong, so set `run`".to_owned()).await;
-                    }
-                    _ => {}
-                }
+                self.request_home_page(id, spec, &target).await;
             }
-            if !release.spec.is_contained() && release.spec.site.is_none() {
-                let _ = tokio::time::timeout(OWN_PORT_TIMEOUT, self.until_listening(id, process.port)).await;
-                if let Some(rollout) = rollout
-                    && is_deploy
-                {
-                    let since = UNIX_EPOCH + Duration::from_millis(rollout.requested_at.0);
-                    let pid = process.pid;
-                    if let Ok(Some(path)) =
-                        tokio::task::spawn_blocking(move || database_in_tmp(pid, since)).await
-                    {
-                        self.warn(id, format!("the database {} was written during this deploy; if it is the app's, move it to $DATA_DIR, because /tmp is not backed up and may be emptied at a reboot", path.display())).await;
-                    }
-                }
+            if spec.is_contained() || spec.site.is_some() {
+                return Ok(());
+            }
+            let listens =
+                tokio::time::timeout(OWN_PORT_TIMEOUT, self.until_listening(id, process.port)).await;
+            // The app has chosen this port, and must not get the traffic of another server that way.
+            if listens.is_err() && spec.fixed_port().is_some() {
+                let reason = format!("port {} belongs to a process that is not the app's", process.port);
+                return Err(Unhealthy::from(reason));
+            }
+            if let Some(rollout) = rollout.filter(|_| is_deploy) {
+                self.report_unsaved_files(Replica { id, instance, app }, process.pid, rollout)
+                    .await;
             }
             Ok(())
         };
@@ -104,14 +90,6 @@ impl Checker {
             let ended = exit_reason(self.drivers.status(id).await);
             return ended.map_or(StepEnd::Done(Progress::Checked), early_exit);
         }
-        let by_what = if release.spec.is_contained() {
-            "set the app's `port` to the port that the image listens on".to_owned()
-        } else {
-            format!(
-                "make the app listen on the address in the environment variables HOST={}, PORT={}",
-                process.address, process.port
-            )
-        };
         let settled_elsewhere = async {
             // Reported once in a deploy: the next attempt gets its full time, in case the app opens more ports.
             // A database member listens only for Patroni until it is cloned.
@@ -149,7 +127,7 @@ impl Checker {
             why = over_limit => return Failure::permanent(format!("the instance {why}")).into(),
             result = healthy => result,
             found = settled_elsewhere => return StepEnd::Failed(Failure {
-                reason: format!("{}: {by_what}", found.reason),
+                reason: format!("{}: {}", found.reason, address_advice(&id.app, spec, &found)),
                 permanent: found.right_port,
             }),
         };
@@ -168,7 +146,8 @@ impl Checker {
         if !has_no_port(spec)
             && let Some(found) = wrong_address::detect(process, &activity)
         {
-            return Failure::permanent(format!("{}: {by_what}; {reason}", found.reason)).into();
+            let advice = address_advice(&id.app, spec, &found);
+            return Failure::permanent(format!("{}: {advice}; {reason}", found.reason)).into();
         }
         reason += self.platform.diagnose(!activity.listens.is_empty());
         StepEnd::Failed(Failure {
@@ -176,6 +155,61 @@ impl Checker {
             // Each attempt takes the whole time.
             permanent: is_lasting || is_retry,
         })
+    }
+
+    /// Servers such as Gunicorn listen before they load the app, and exit if that fails.
+    async fn request_home_page(&self, id: &InstanceId, spec: &Spec, target: &health::Target) {
+        let deadline = Duration::from_millis(spec.health.deadline_ms);
+        let status = match tokio::time::timeout(deadline, health::home_status(target)).await {
+            Ok(Some(status)) => status,
+            Ok(None) => return tokio::time::sleep(WORKER_RUNS).await,
+            Err(_) => return,
+        };
+        let host = target.host.as_deref().unwrap_or(&target.address);
+        let is_guessed = spec.lineage.detection.as_ref().is_some_and(|it| it.run.is_some());
+        // An API may have no home page, or require a token.
+        let advice = match status.as_u16() {
+            400 | 421 => format!("if it should have a page there, add {host} to its allowed hosts"),
+            404 if is_guessed => {
+                "if it has a home page, the detected start command is wrong, so set `run`".to_owned()
+            }
+            500 | 502.. => {
+                let output = self.drivers.with_output("", id).await;
+                let cause = usual_cause(&id.app, spec, &output);
+                cause.unwrap_or_else(|| {
+                    format!(
+                        "see `onward logs {}`, and set a health path to reject such releases",
+                        id.app
+                    )
+                })
+            }
+            _ => return,
+        };
+        self.warn(id, format!("the app returned {status} for {host}/; {advice}"))
+            .await;
+    }
+
+    /// Warns of the data that a process has written during its start, while a volume can still take it over.
+    async fn report_unsaved_files(&self, Replica { id, app, .. }: Replica<'_>, pid: u32, rollout: &Rollout) {
+        let since = UNIX_EPOCH + Duration::from_millis(rollout.requested_at.0);
+        let home = id.home(&self.commands.programs.instances);
+        let is_addon = self.link.assignment().serves_addon(&id.app);
+        // The end of a replica that is still there reports the same files.
+        let has_predecessor = app
+            .instances
+            .iter()
+            .any(|(other, it)| other != id && it.active_from.is_some());
+        let found = tokio::task::spawn_blocking(move || {
+            let paths = (!is_addon && !has_predecessor).then(|| suggest_volumes(&home));
+            (database_in_tmp(pid, since), paths.unwrap_or_default())
+        });
+        let (database, paths) = found.await.unwrap_or_default();
+        if let Some(path) = database {
+            self.warn(id, format!("the database {} was written during this deploy; if it is the app's, move it to $DATA_DIR, because /tmp is not backed up and may be emptied at a reboot", path.display())).await;
+        }
+        if let Some(text) = unsaved_files::early_warning(&id.app, &app.declared, &paths) {
+            self.warn(id, text).await;
+        }
     }
 
     /// Warns of the volumes that the start of a replica could not update from its build.
@@ -274,5 +308,19 @@ impl Checker {
             }
             tokio::time::sleep(Duration::from_millis(health.interval_ms)).await;
         }
+    }
+}
+
+/// The next step for an app that listens elsewhere than at its assigned address.
+fn address_advice(app: &Name, spec: &Spec, found: &WrongAddress) -> String {
+    if spec.is_contained() {
+        return "set the app's `port` to the port that the image listens on".to_owned();
+    }
+    let advice = "make the app listen on the address in the environment variables HOST and PORT";
+    match found.port.filter(|_| !found.right_port) {
+        Some(port) => {
+            format!("{advice}, or declare its port with `onward app set {app} --port {port} --no-deploy`")
+        }
+        None => advice.to_owned(),
     }
 }

@@ -5,12 +5,16 @@ use super::{Attempt, Replica};
 use crate::artifacts::source_inputs;
 use crate::commands::RELEASE_COMMAND;
 use crate::scratch::Scratch;
-use crate::unsaved_files::volume_name;
+use crate::unsaved_files::declaration;
 use onward_runner_builds::{Builds, Images};
-use onward_runner_detect::{Cause, cannot_load_app, failed_native_build, find_cause};
+use onward_runner_detect::{
+    BuildCause, Cause, Directory, cannot_load_app, find_build_cause, find_cause, missing_settings_file,
+    too_new_language,
+};
 use onward_runner_drivers::InstanceId;
 use onward_runner_host::diagnosis::{amend, crlf_in_tree, wrapped_archive};
 use onward_runner_host::logs::without_output;
+use onward_runner_host::processes::exit;
 use onward_statemachine::deployments::apps::{EnvValue, Name, ProcessName, Source, Spec};
 use onward_statemachine::deployments::builds::Inputs;
 use onward_statemachine::deployments::instances::{Kind, Rollout, Step};
@@ -47,8 +51,11 @@ impl Explainer {
         let used = used.into_iter().flatten().collect::<Vec<_>>().join(" ");
         let is_release_command = reason.starts_with(RELEASE_COMMAND);
         let cause = self.cause_in_tree(spec, &inputs, &used);
-        let cause = cause.or_else(|| usual_cause(app, spec, reason).filter(|_| is_release_command));
-        let cause = cause.or_else(|| runtime_too_new(app, spec, reason))?;
+        let cause = cause
+            .or_else(|| self.missing_settings(&inputs, reason))
+            .or_else(|| usual_cause(app, spec, reason).filter(|_| is_release_command))
+            .or_else(|| build_cause(app, spec, reason).filter(|_| !is_release_command))
+            .or_else(|| runtime_too_new(app, spec, reason))?;
         Some(amend(reason, "", &format!("; {cause}")))
     }
 
@@ -73,6 +80,8 @@ impl Explainer {
             .or_else(|| unexpanded_path(spec, reason))
             .or_else(|| if spec.web_only { preview_note(spec) } else { None })
             .or_else(|| unexpanded_variable(spec, reason))
+            .or_else(|| self.missing_settings(&inputs, reason))
+            .or_else(|| runtime_too_new(app, spec, reason))
             .or_else(|| usual_cause(app, spec, reason))
             .or_else(|| wrong_command(app, spec, reason))
             .map(|cause| format!("; {cause}"))
@@ -84,6 +93,16 @@ impl Explainer {
             );
         }
         Some(amend(reason, &subject(name, id), &advice))
+    }
+
+    /// Advice if the output names a file for which the source has only an example.
+    fn missing_settings(&self, inputs: &Inputs, reason: &str) -> Option<String> {
+        let inputs = source_inputs(inputs);
+        let tree = self.builds.has(&inputs).then(|| self.builds.tree(&inputs))?;
+        let (example, file) = missing_settings_file(&Directory::new(&tree), output_of(reason))?;
+        Some(format!(
+            "the app seems to need the file {file}: create it from {example}, and commit it with `git add -f {file}` or declare it in `files`"
+        ))
     }
 
     fn cause_in_tree(&self, spec: &Spec, inputs: &Inputs, command: &str) -> Option<String> {
@@ -105,6 +124,10 @@ impl Explainer {
     }
 }
 
+fn output_of(reason: &str) -> &str {
+    &reason[without_output(reason).len()..]
+}
+
 pub(crate) fn subject(process: &ProcessName, id: &InstanceId) -> String {
     format!("process `{process}` (instance {}): ", id.ordinal)
 }
@@ -121,7 +144,7 @@ fn unexpanded_path(spec: &Spec, reason: &str) -> Option<String> {
 
 /// Advice if the app has complained about a value such as `$DATA_DIR/files`.
 fn unexpanded_variable(spec: &Spec, reason: &str) -> Option<String> {
-    let output = &reason[without_output(reason).len()..];
+    let output = output_of(reason);
     let is_quoted = |text: &str| text.starts_with("$DATA_DIR") && output.contains(text);
     let (name, _) = spec
         .env
@@ -132,24 +155,50 @@ fn unexpanded_variable(spec: &Spec, reason: &str) -> Option<String> {
     ))
 }
 
-/// Advice if a start command that Onward has chosen cannot load the app.
+/// Advice if a start command that Onward has chosen cannot load the app, or starts no server.
 fn wrong_command(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
     spec.lineage.detection.as_ref()?.run.as_ref()?;
-    cannot_load_app(reason).then(|| {
-        format!("the detected start command may be wrong: set the right one with `onward app set {app} --run COMMAND --no-deploy`")
+    (cannot_load_app(reason) || without_output(reason).starts_with(&format!("{};", exit(0)))).then(|| {
+        format!("the detected start command may be wrong: set one that listens on $HOST and $PORT with `onward app set {app} --run 'COMMAND' --no-deploy`")
     })
 }
 
-/// Advice if a dependency does not compile, and the app has not chosen its language's version.
+/// Advice if the output of a detected build shows a usual cause.
+fn build_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
+    spec.plan()?;
+    let set = |setting: &str| format!("run `onward app set {app} --build-env {setting} --no-deploy`");
+    Some(
+        match find_build_cause(output_of(reason), |name| spec.build_env.contains_key(name))? {
+            BuildCause::NeedsSetting(problem, setting) => format!("{problem}: {}", set(setting)),
+            BuildCause::MissingVariable(name) => format!(
+                "the build seems to need the variable {name}: {}",
+                set(&format!("{name}=VALUE"))
+            ),
+            BuildCause::OutdatedLockFile(command) => format!(
+                "the lock file does not match the dependencies: run `{command}` and commit the result"
+            ),
+            BuildCause::MissingPackage(package) if spec.is_contained() => {
+                format!("a dependency needs a system library: add {package} to `system_packages`")
+            }
+            BuildCause::MissingPackage(package) => {
+                format!(
+                    "a dependency needs a system library: install Debian's package {package}, or its equivalent, on the nodes"
+                )
+            }
+        },
+    )
+}
+
+/// Advice if the app or a dependency is older than its language, whose version the app has not declared.
 fn runtime_too_new(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
-    let language = failed_native_build(reason).filter(|it| !spec.runtime.contains_key(it.id()))?;
+    let language = too_new_language(reason).filter(|it| !spec.runtime.contains_key(it.id()))?;
     let runtime = spec
         .plan()?
         .runtimes
         .iter()
         .find(|it| it.language == language.id())?;
     Some(format!(
-        "a dependency does not compile, and may not support {language} {} yet: try an older version, as in `onward app set {app} --runtime {}={} --no-deploy`",
+        "the app or a dependency may not support {language} {} yet: try an older version, as in `onward app set {app} --runtime {}={} --no-deploy`",
         runtime.version,
         language.id(),
         language.older_than(&runtime.version)?
@@ -157,17 +206,30 @@ fn runtime_too_new(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
 }
 
 /// The lines to add, if the output shows a usual cause. A service gets what it needs from its Compose file.
-fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
+pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
     if spec.service.is_some() {
         return None;
     }
-    let output = &reason[without_output(reason).len()..];
+    let output = output_of(reason);
     let has_addon = |kind: &str| spec.needs.iter().any(|it| it.starts_with(kind));
     Some(match find_cause(output, |name| spec.env.contains_key(name))? {
-        Cause::MissingVariable(name) => {
+        Cause::MissingVariables(names) => {
+            let settings = String::from_iter(names.iter().map(|name| format!(" {name}=VALUE")));
+            let noun = if names.len() == 1 { "variable" } else { "variables" };
             format!(
-                "the app seems to need the variable {name}: run `onward env set {app} {name}=VALUE --no-deploy`, and deploy again"
+                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again",
+                names.join(", ")
             )
+        }
+        Cause::MissingTable if spec.release_command().is_some() => {
+            "the app's database lacks a table; if the release command creates it in a file, declare a volume for that file".to_owned()
+        }
+        Cause::MissingTable => {
+            format!("the app's database lacks a table: run its migrations with `onward app set {app} --release-command 'COMMAND'`")
+        }
+        Cause::PortInUse if spec.is_contained() => return None,
+        Cause::PortInUse => {
+            format!("the app seems to use a fixed port: make it listen on $PORT, or declare a free one with `onward app set {app} --port PORT --no-deploy`")
         }
         Cause::MissingDatabase(kind, variable) if has_addon(kind) => {
             format!("the app does not seem to use its {kind} add-on: let it connect to ${variable}")
@@ -187,18 +249,16 @@ fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
                 .rsplit_once("/app/")
                 .map_or(path.as_str(), |(_, relative)| relative)
                 .trim_start_matches("./");
-            if path.is_empty()
-                || path == "."
-                || path.ends_with("/app")
-                || path.contains("..")
-                || (path.starts_with('/') && !spec.is_contained())
-            {
+            if path.is_empty() || path == "." || path.ends_with("/app") || path.contains("..") {
                 return None;
             }
-            format!(
-                "if the app stores its data in {path}, run `onward app set {app} --volume {}={path}`",
-                volume_name(path)
-            )
+            if path.starts_with('/') && !spec.is_contained() {
+                return Some(format!(
+                    "the app cannot use {path} outside a container: configure it to use the relative path `data` instead, and run `onward app set {app} --volume data=data --no-deploy`"
+                ));
+            }
+            let step = declaration(app, spec, &[path.to_owned()].into())?;
+            format!("if the app stores its data in {path}, {step}")
         }
     })
 }

@@ -12,8 +12,9 @@ use crate::sources::{Code, Sources};
 use crate::{Link, Receipt, Report, addons};
 use onward_node::CallError;
 use onward_runner_drivers::Program;
+use onward_runner_host::data::base_of;
 use onward_runner_host::hooks::Hook;
-use onward_statemachine::deployments::apps::{Findings, Name, Source, SourceId, Spec};
+use onward_statemachine::deployments::apps::{Findings, Name, Source, SourceId, Spec, VolumePath};
 use onward_statemachine::deployments::builds::{self, Inputs};
 use onward_statemachine::deployments::instances::{Kind, Progress};
 use std::path::Path;
@@ -348,7 +349,7 @@ impl Releaser {
         Ok(spec.lineage.findings)
     }
 
-    /// Refuses a volume at the path of a file of the build or of a replica, while that replica still serves.
+    /// Refuses a volume whose path does not fit the files of the build or of a replica, while that replica still serves.
     fn check_volume_paths(&self, app: &Name, spec: &Spec, build: &Path) -> Result<(), Failure> {
         let assignment = self.link.assignment();
         let replicas = assignment
@@ -356,15 +357,15 @@ impl Releaser {
             .get(app)
             .into_iter()
             .flat_map(|it| it.instances.keys());
-        let trees = replicas.map(|id| id.home(&self.programs.instances).join("app"));
-        for tree in trees.chain([build.to_owned()]) {
-            for (name, path) in &spec.container.volumes {
-                let is_file = |part: &&Path| tree.join(part).symlink_metadata().is_ok_and(|it| it.is_file());
-                if let Some(path) = Path::new(path).ancestors().find(is_file).map(Path::display) {
-                    return Err(Failure::permanent(format!(
-                        "volume `{name}` must be a directory, but `{path}` is a file, so nothing is stored in it; correct the path, or run `onward app set {app} --volume {name}-`. A file outlasts its replica only in a volume or in $DATA_DIR"
-                    )));
-                }
+        let homes = Vec::from_iter(replicas.map(|id| id.home(&self.programs.instances)));
+        for (name, path) in &spec.container.volumes {
+            let volume = VolumePath::parse(path);
+            let of_build = (!volume.is_in_home).then(|| build.to_owned());
+            let mut bases = homes.iter().map(|home| base_of(home, volume)).chain(of_build);
+            if let Some(problem) = bases.find_map(|base| wrong_kind(&base, volume)) {
+                return Err(Failure::permanent(format!(
+                    "volume `{name}` {problem}, or run `onward app set {app} --volume {name}-`"
+                )));
             }
         }
         Ok(())
@@ -408,6 +409,32 @@ impl Releaser {
             (Ok(_), _) => None,
         })
     }
+}
+
+/// How a volume differs from what `base` has at its path, and the correction.
+fn wrong_kind(base: &Path, volume: VolumePath<'_>) -> Option<String> {
+    let kind = |part: &Path| base.join(part).symlink_metadata().ok();
+    let path = Path::new(volume.path);
+    let other_kind = VolumePath {
+        is_file: !volume.is_file,
+        ..volume
+    };
+    let is_other_kind = kind(path).is_some_and(|it| if volume.is_file { it.is_dir() } else { it.is_file() });
+    if is_other_kind {
+        let found = if volume.is_file { "a directory" } else { "a file" };
+        return Some(format!(
+            "is at `{}`, which is {found}; correct the path to `{other_kind}`",
+            volume.path
+        ));
+    }
+    let file = path
+        .ancestors()
+        .skip(1)
+        .find(|part| kind(part).is_some_and(|it| it.is_file()))?;
+    Some(format!(
+        "is below the file `{}`; correct the path",
+        file.display()
+    ))
 }
 
 /// The newest commit, unless that was rolled back and is not named: then the one that serves.

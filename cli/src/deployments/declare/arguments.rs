@@ -47,7 +47,7 @@ pub struct Set {
     /// Build and run the app on this base image, without a Dockerfile (for example, node:22)
     #[arg(long, value_name = "NAME[:TAG]", conflicts_with_all = ["image", "dockerfile"], help_heading = SOURCE)]
     pub(super) base_image: Option<String>,
-    /// The port that the container listens on [default: from the image]
+    /// The port that the app listens on, if it ignores $PORT [default for a container: from the image]
     #[arg(long)]
     pub(super) port: Option<u16>,
     /// The branch, tag or commit that `onward deploy` uses by default [default: main]
@@ -195,8 +195,8 @@ pub struct Set {
     /// CPU limit per container; 0.5 is half a CPU
     #[arg(long, value_name = "COUNT", help_heading = SCALING)]
     pub(super) cpus: Option<f64>,
-    /// Make a container directory persistent, like $DATA_DIR, as in `--volume uploads=/var/www/uploads`; may be
-    /// repeated
+    /// Make a directory persistent, like $DATA_DIR, as in `--volume uploads=public/uploads`; outside a container, the path
+    /// can begin with `~/`, or with `file:` for a single file; may be repeated
     #[arg(long, value_name = "NAME=PATH", value_parser = change, help_heading = RUNNING)]
     pub(super) volume: Vec<LabelChange>,
     /// The number of replicas to run across the cluster [default: 1]

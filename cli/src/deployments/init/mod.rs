@@ -208,6 +208,9 @@ fn summary(detected: &Detected) -> Vec<String> {
             lines.push(format!("  {name:8} {value}"));
         }
     }
+    lines.extend(detected.migrate.iter().map(|command| {
+        format!("warning: Database migrations do not run automatically. To run them at each deploy, set `before: {command}` in {FILE}.")
+    }));
     lines.extend(detected.notes.iter().map(|note| format!("warning: {note}")));
     lines
 }

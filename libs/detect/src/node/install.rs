@@ -9,6 +9,10 @@ use crate::source::{Source, capture, regex};
 const TOOLS: &str = ".onward/node";
 const TOOLS_BIN: &str = ".onward/node/bin";
 
+/// Native modules compile with the headers of the installed Node.js, which node-gyp would otherwise download.
+const NODE_GYP: &str = r#"prefix=$(node -p 'path.resolve(process.execPath, "../..")' 2>/dev/null) || :
+[ ! -f "$prefix/include/node/node.h" ] || export npm_config_nodedir="${npm_config_nodedir:-$prefix}""#;
+
 const LIFECYCLE_SCRIPTS: [&str; 7] = [
     "preinstall",
     "install",
@@ -197,7 +201,16 @@ pub(super) fn configure(source: &Source<'_>, package: &Package, manager: &Manage
     }
     let is_cacheable = !is_workspace && !has_scripts && !reads_source(source, package);
     let inputs = if is_cacheable { inputs(source) } else { Vec::new() };
-    plan.install(source, manager.program(), &[&command], inputs, &outputs);
+    let lock = source.first(&[
+        "package-lock.json",
+        "npm-shrinkwrap.json",
+        "pnpm-lock.yaml",
+        "yarn.lock",
+    ]);
+    let may_compile =
+        lock.is_none_or(|file| regex(r"gyp|prebuild|node-addon|\bnan\b").is_match(&source.text(&[file])));
+    let headers = if may_compile { NODE_GYP } else { "" };
+    plan.install(source, manager.program(), &[headers, &command], inputs, &outputs);
 }
 
 fn reads_source(source: &Source<'_>, package: &Package) -> bool {

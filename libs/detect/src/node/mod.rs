@@ -8,7 +8,7 @@ use crate::combine::mentions;
 use crate::plan::Plan;
 use crate::shell::word;
 use crate::source::{Source, join, keys, regex, string};
-use crate::{DetectError, Language, Requirement, Site};
+use crate::{DetectError, Language, Requirement, Site, dockerfile};
 use install::Manager;
 use serde_json::Value;
 
@@ -82,16 +82,17 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     let Some(package) = source.json("package.json")?.map(Package) else {
         return Ok(None);
     };
-    let mut plan = Plan::new(Requirement::first_of(
-        Language::Node,
-        [
-            ("package.json", string(&package.0["engines"]["node"])),
-            (".nvmrc", source.version_file(".nvmrc")),
-            (".node-version", source.version_file(".node-version")),
-            (".tool-versions", source.tool_version(&["nodejs", "node"])),
-            ("package.json", string(&package.0["volta"]["node"])),
-        ],
-    ));
+    let versions = [
+        ("package.json", string(&package.0["engines"]["node"])),
+        (".nvmrc", source.version_file(".nvmrc")),
+        (".node-version", source.version_file(".node-version")),
+        (".tool-versions", source.tool_version(&["nodejs", "node"])),
+        ("package.json", string(&package.0["volta"]["node"])),
+    ];
+    // `engines` is usually a range, and the other files name the version that the authors use.
+    let used = versions[1..].iter().map(|(_, version)| version.clone());
+    let tested = Vec::from_iter(used.chain([dockerfile::version(source, "node")]));
+    let mut plan = Plan::new(Requirement::first_of(Language::Node, versions).tested_with(tested));
     plan.dependencies = package.dependencies().map(str::to_owned).collect();
     plan.path.push("node_modules/.bin");
     plan.env.insert("NODE_ENV", "production");
@@ -103,6 +104,8 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     install::configure(source, &package, &manager, &mut plan);
 
     configure_start(source, &package, &mut plan);
+    plan.fallback = only_program(&package);
+    plan.migrate = migration_command(source, &package);
     if plan.run.is_none() && plan.site.is_none() && !source.has_command {
         workspace::configure(source, &package, &manager, &mut plan);
     }
@@ -141,6 +144,32 @@ fn configure_start(source: &Source<'_>, package: &Package, plan: &mut Plan) {
     if plan.site.is_some() {
         plan.run = None;
     }
+}
+
+/// The command for a package that provides one program.
+fn only_program(package: &Package) -> Option<String> {
+    let file = match &package.0["bin"] {
+        Value::Object(programs) if programs.len() == 1 => programs.values().next()?,
+        other => other,
+    };
+    Some(format!("exec node ./{}", word(&join(".", file.as_str()?)?)))
+}
+
+fn migration_command(source: &Source<'_>, package: &Package) -> Option<String> {
+    let mut startup = ["prestart", "start"]
+        .into_iter()
+        .filter_map(|name| package.script(name));
+    if startup.any(|script| script.contains("migrat")) {
+        return None;
+    }
+    // A script for Prisma usually creates migrations instead of applying them.
+    if source.exists("prisma/migrations") {
+        return Some("npx prisma migrate deploy".to_owned());
+    }
+    let script = ["migrate", "db:migrate"]
+        .into_iter()
+        .find(|name| package.script(name).is_some())?;
+    Some(format!("npm run {script}"))
 }
 
 fn start_command(source: &Source<'_>, package: &Package) -> Option<String> {

@@ -67,6 +67,10 @@ impl Dependencies {
         } else if has_project {
             let arguments = ["--"].iter().chain(&listed).map(|text| (*text).to_owned());
             (Manager::Pip(arguments.collect()), &["pyproject.toml"])
+        } else if source.procfile.is_none()
+            && let Some(found) = Self::of_setuptools(source)
+        {
+            return Some(found);
         } else {
             return None;
         };
@@ -107,6 +111,23 @@ impl Dependencies {
             is_package: false,
             is_workspace: false,
         }
+    }
+
+    /// `setup.py` is a program, so the names are only those that it has as literal strings.
+    fn of_setuptools(source: &Source<'_>) -> Option<Self> {
+        let text = ["setup.py", "setup.cfg"]
+            .map(|file| source.text(&[file]))
+            .join("\n");
+        let (_, rest) = text.split_once("install_requires")?;
+        let mut found = Self::new(Manager::Pip(vec!["-e".to_owned(), ".".to_owned()]), Vec::new());
+        found.is_empty = false;
+        let list = regex(r"(?m)\]\s*,?\s*$|^\S")
+            .split(rest.trim_start_matches([' ', '=']))
+            .find(|it| !it.is_empty());
+        for word in list.unwrap_or_default().split(['\'', '"', '\n']) {
+            found.add(word.trim());
+        }
+        Some(found)
     }
 
     fn of_requirements(source: &Source<'_>) -> Self {

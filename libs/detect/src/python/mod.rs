@@ -2,12 +2,13 @@
 
 pub(crate) mod conda;
 mod dependencies;
+mod entry_points;
 mod server;
 
 use crate::plan::Plan;
 use crate::shell::{print, words};
 use crate::source::{Source, items, keys, regex, string};
-use crate::{DetectError, Language, Requirement};
+use crate::{DetectError, Language, Requirement, dockerfile};
 use dependencies::{Dependencies, Manager};
 use serde_json::Value;
 
@@ -43,7 +44,7 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     let project = project.unwrap_or_default();
     let pipfile = source.toml("Pipfile")?.unwrap_or_default();
     let mut plan = Plan::new(requirement(source, &project, &pipfile));
-    let Some(dependencies) = Dependencies::find(source, &project, &pipfile) else {
+    let Some(mut dependencies) = Dependencies::find(source, &project, &pipfile) else {
         if conda::configure(source, &mut plan) {
             return Ok(Some(plan));
         }
@@ -64,6 +65,16 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     if plan.run.is_none() && !source.has_command && dependencies.manager == Manager::Uv {
         server = configure_member(source, &project, &mut plan);
     }
+    let scripts = entry_points::scripts(source, &project);
+    plan.fallback = entry_points::start_command(&scripts, &project);
+    // requirements.txt does not install the project, which only a start command with one of its scripts needs.
+    let may_run_script = if source.procfile.is_some() {
+        scripts.iter().any(|it| source.procfile_contains(it))
+    } else {
+        !scripts.is_empty() && (plan.run.is_none() || source.has_command)
+    };
+    dependencies.is_package |= may_run_script && dependencies.manager == Manager::Requirements;
+    plan.programs.extend(scripts);
     if source.exists(".venv") && source.procfile_contains(".venv/") {
         plan.notes
             .push("The Procfile uses the committed .venv, so no Python packages are installed.".to_owned());
@@ -157,6 +168,7 @@ fn requirement(source: &Source<'_>, project: &Value, pipfile: &Value) -> Require
             ),
         ],
     )
+    .tested_with([dockerfile::version(source, "python")])
 }
 
 /// Adds an upper bound to a range such as `>=3.12` if the lock file predates the version that Onward would choose.
@@ -181,7 +193,8 @@ fn limit_to_locked_wheels(source: &Source<'_>, plan: &mut Plan) {
     };
     let declared = &plan.requirement;
     let limit = format!("{}, <3.{}", declared.constraint, minor + 1);
-    let limited = Requirement::first_of(Language::Python, [(file, Some(limit))]);
+    let limited =
+        Requirement::first_of(Language::Python, [(file, Some(limit))]).tested_with([declared.tested.clone()]);
     let is_range = declared.file.as_deref() == Some("pyproject.toml");
     if is_range && declared.accepts(&format!("3.{minor}")) && !limited.accepts(&declared.preferred()) {
         plan.requirement = limited;
@@ -220,7 +233,10 @@ fn install(source: &Source<'_>, plan: &mut Plan, dependencies: &Dependencies, se
     let poetry = "with_tool poetry install --no-interaction";
     let create = "\"$python\" -m venv .venv";
     let (packages, project) = match &dependencies.manager {
-        Manager::Requirements => (format!("{create}\n{PIP} -r requirements.txt"), String::new()),
+        Manager::Requirements => (
+            format!("{create}\n{PIP} -r requirements.txt"),
+            format!("{PIP} --no-deps -e ."),
+        ),
         Manager::Pip(arguments) => (
             format!("{create}\n{PIP} {}", words(arguments)),
             format!("{PIP} --no-deps -e ."),

@@ -1,6 +1,5 @@
 //! Finds the start command of a Python app.
 
-use crate::overrides::MIGRATIONS_NOTE;
 use crate::plan::Plan;
 use crate::shell::word;
 use crate::source::{Source, capture, file_name, join, parent, regex};
@@ -43,6 +42,9 @@ struct Application {
 /// Sets the framework and the build and start commands. Returns the server package to install, if any.
 pub(super) fn configure(source: &Source<'_>, plan: &mut Plan) -> Option<&'static str> {
     plan.framework = plan.find_framework(FRAMEWORKS);
+    if plan.depends_on("flask-migrate") && source.exists("migrations/env.py") {
+        plan.migrate = Some("flask db upgrade".to_owned());
+    }
     let application = django(source, plan).or_else(|| application(source, plan));
     let Some(application) = application else {
         let script = source.first(&["streamlit_app.py", "main.py", "app.py", "server.py"])?;
@@ -97,12 +99,7 @@ fn django(source: &Source<'_>, plan: &mut Plan) -> Option<Application> {
          echo 'Warning: collectstatic failed, so static files may be missing. Set DISABLE_COLLECTSTATIC=1 to skip it.'",
         word(&format!("./{manage}"))
     ));
-    if source.procfile.is_none() {
-        plan.notes.push(format!(
-            "{MIGRATIONS_NOTE} To run them at each deploy, set `before: python {} migrate` in onward.yaml.",
-            word(&manage)
-        ));
-    }
+    plan.migrate = Some(format!("python {} migrate", word(&manage)));
     let directory = parent(&manage);
     let settings = capture(
         r#"DJANGO_SETTINGS_MODULE['"]\s*,\s*['"](\w+)"#,
@@ -113,6 +110,9 @@ fn django(source: &Source<'_>, plan: &mut Plan) -> Option<Application> {
         .into_iter()
         .chain(source.children(directory, ""))
         .collect();
+    plan.hosts_variable = packages
+        .first()
+        .and_then(|package| hosts_variable(source, package));
     let prefers_asgi =
         plan.depends_on("channels") || (plan.depends_on("uvicorn") && !plan.depends_on("gunicorn"));
     let modules = if prefers_asgi {
@@ -131,6 +131,15 @@ fn django(source: &Source<'_>, plan: &mut Plan) -> Option<Application> {
             is_factory: false,
         })
     })
+}
+
+/// The variable from which the settings in a Django package read `ALLOWED_HOSTS`.
+fn hosts_variable(source: &Source<'_>, package: &str) -> Option<String> {
+    let mut files = source.children(&format!("{package}/settings"), ".py");
+    files.push(format!("{package}/settings.py"));
+    files
+        .iter()
+        .find_map(|file| capture(r#"['"]([A-Z_]{0,30}ALLOWED_HOSTS?)['"]"#, &source.text(&[file])))
 }
 
 fn application(source: &Source<'_>, plan: &Plan) -> Option<Application> {
@@ -160,7 +169,8 @@ fn application(source: &Source<'_>, plan: &Plan) -> Option<Application> {
     let variable = regex(
         r"(?m)^(\w+)\s*(?::[^=\n]+)?=\s*(?:\w+\.)?(?:FastAPI|Litestar|Quart|Starlette|Flask|Bottle|(?:create|make|get)_app(?:lication)?)\(",
     );
-    let factory = regex(r"(?m)^def (create_app|make_app)\(");
+    // A server calls a factory without arguments.
+    let factory = regex(r"(?m)^def (create_app|make_app)\(\s*(?:\)|\*|\w+\s*(?::[^=,()]+)?=)");
     [(variable, false), (factory, true)]
         .into_iter()
         .find_map(|(pattern, is_factory)| {

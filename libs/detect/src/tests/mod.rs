@@ -1,5 +1,6 @@
 //! Tests of the public interface, on trees in memory.
 
+mod hints;
 mod languages;
 mod layouts;
 mod rules;

@@ -5,7 +5,7 @@
 use super::fields::fields;
 use super::types::{PATH_BYTES_MAX, PORTS_MAX, Spec};
 use super::{BUILD_OWNER, DIRECTORY, EnvValue, REBUILT, Refusal, Source, SourceId};
-use crate::core::{check_label, check_length};
+use crate::core::check_length;
 use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::builds::{Inputs, Recipe};
 use serde::{Deserialize, Serialize};
@@ -23,7 +23,8 @@ const DOCKERFILE_BYTES_MAX: usize = 1024;
 /// The lowest memory limit that container engines accept.
 const MEMORY_MIB_MIN: u32 = 6;
 const CPU_MILLI_MIN: u32 = 10;
-const VOLUMES_MAX: usize = 16;
+/// Lower ports belong to the system.
+const FIXED_PORT_MIN: u16 = 1024;
 
 fields! {
     /// The container settings of an app.
@@ -33,7 +34,7 @@ fields! {
         pub dockerfile: Option<String> => Build,
         /// The image that a source tree is built and run on, without a Dockerfile.
         pub base_image: Option<String> => Build,
-        /// The port that the app listens on in the container; by default the port that the image exposes.
+        /// The port that the app listens on. By default, that is the port that its image exposes, or else `$PORT`.
         pub port: Option<u16> => Release,
         /// The most memory that it may take, in MiB.
         pub memory_mib: Option<u32> => Release,
@@ -82,6 +83,11 @@ impl Spec {
     /// Whether the app may declare settings that only containers support.
     pub(crate) fn may_be_contained(&self) -> bool {
         self.is_contained() || self.needs_detection()
+    }
+
+    /// The port of the node on which an app outside a container listens, if it cannot use `$PORT`.
+    pub fn fixed_port(&self) -> Option<u16> {
+        self.container.port.filter(|_| !self.may_be_contained())
     }
 
     /// Whether plain processes build or run the app.
@@ -249,6 +255,9 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     }
     match spec.container.port {
         Some(0) => return refuse("port", "it takes 1 to 65535"),
+        Some(port) if !spec.may_be_contained() && level >= super::GROUPS_FEATURE_LEVEL => {
+            check_fixed_port(spec, port)?;
+        }
         Some(_) if !spec.may_be_contained() => {
             return refuse(
                 "port",
@@ -263,7 +272,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
             "it is about what an image declares, and the app has none",
         );
     }
-    check_volumes(spec, level)?;
+    super::volumes::check(spec, level)?;
     super::options::check(spec, level)?;
     check_ports(spec)?;
     let is_limited = spec.container.memory_mib.or(spec.container.cpu_milli).is_some();
@@ -279,6 +288,20 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
         spec.container.memory_mib,
         spec.container.cpu_milli,
     )
+}
+
+fn check_fixed_port(spec: &Spec, port: u16) -> Result<(), Refusal> {
+    if port < FIXED_PORT_MIN {
+        return refuse("port", "must be at least 1024 outside a container");
+    }
+    let replicas_max = spec.scale.as_ref().map_or(spec.replicas, |scale| scale.max);
+    if !spec.is_single() || replicas_max > 1 || spec.every_node {
+        return refuse(
+            "port",
+            "outside a container, only a single-instance app can have a fixed port; run one replica, or listen on $PORT",
+        );
+    }
+    Ok(())
 }
 
 pub(super) fn check_limits(
@@ -353,35 +376,6 @@ pub(super) fn is_relative_path(path: &str) -> bool {
 
 pub(super) fn is_absolute_path(path: &str) -> bool {
     path.strip_prefix('/').is_some_and(is_relative_path)
-}
-
-fn check_volumes(spec: &Spec, level: u32) -> Result<(), Refusal> {
-    let volumes = &spec.container.volumes;
-    if volumes.len() > VOLUMES_MAX {
-        return refuse("volumes", "an app has at most 16");
-    }
-    let is_in_app = |path: &String| level >= super::GROUPS_FEATURE_LEVEL && is_relative_path(path);
-    if !volumes.values().all(is_in_app) && !spec.may_be_contained() {
-        return refuse(
-            "volumes",
-            "they are folders of an image; an app without one has $DATA_DIR",
-        );
-    }
-    for (name, path) in volumes {
-        check_label("name of a volume", name)?;
-        check_length("path of a volume", path, PATH_BYTES_MAX)?;
-        if !(is_absolute_path(path) || is_in_app(path)) || path == "/data" {
-            return refuse(
-                "volumes",
-                "each has a name and a folder of the image, as `uploads: /var/www/uploads`; /data lasts anyway",
-            );
-        }
-    }
-    let paths: BTreeSet<&String> = volumes.values().collect();
-    match paths.len() == volumes.len() {
-        true => Ok(()),
-        false => refuse("volumes", "two have the same folder"),
-    }
 }
 
 pub(super) fn refuse(field: &str, rule: &str) -> Result<(), Refusal> {

@@ -115,7 +115,9 @@ fn check_overrides(spec: &Spec) -> Result<(), Refusal> {
                 .all(|part| (1..=4).contains(&part.len()) && part.bytes().all(|it| it.is_ascii_digit()));
         if !LANGUAGES.contains(&language.as_str()) || !is_version {
             let rule = format!(
-                "expected a language ({}) with a version number, such as `python: 3.12`",
+                "`{:.40}: {:.40}` is not a language ({}) with a version number, such as `python: 3.12`",
+                language.escape_debug().to_string(),
+                version.escape_debug().to_string(),
                 LANGUAGES.join(", ")
             );
             return refuse("runtime", &rule);

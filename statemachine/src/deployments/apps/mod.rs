@@ -39,6 +39,7 @@ mod source;
 mod tests;
 mod types;
 mod validate;
+mod volumes;
 
 pub use archive::{ARCHIVE_HOLDERS, archive_holder, archive_id, archived};
 pub use auth::{AUTH_FEATURE_LEVEL, Auth, AuthMode, deleted_services, is_attribute};
@@ -72,6 +73,7 @@ pub use source::{Source, pushed_to};
 pub(crate) use types::TABLES;
 pub use types::*;
 pub use validate::{check_reference, check_repository, is_build_variable_name, is_variable_name};
+pub use volumes::VolumePath;
 
 use crate::core::{Fault, View};
 

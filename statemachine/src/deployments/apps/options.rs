@@ -267,9 +267,11 @@ fn check_file(spec: &Spec, path: &str, mount: &Mount) -> Result<(), Refusal> {
         return refuse(&field, "requires either `text` or `secret`");
     }
     let mut volumes = spec.container.volumes.iter();
-    match volumes
-        .find(|(_, volume)| Path::new(path).starts_with(volume) || Path::new(volume).starts_with(path))
-    {
+    let overlaps = |volume: super::VolumePath<'_>| {
+        !volume.is_in_home
+            && (Path::new(path).starts_with(volume.path) || Path::new(volume.path).starts_with(path))
+    };
+    match volumes.find(|(_, volume)| overlaps(super::VolumePath::parse(volume))) {
         Some((name, _)) => refuse(
             &field,
             &format!("overlaps volume `{name}`; choose a path outside of it"),

@@ -31,7 +31,7 @@ pub(super) async fn add_variables(
 ) -> Result<Vec<String>, Error> {
     if digits.len() > VARIABLES_MAX || digits.values().any(|it| *it < DIGITS_MIN) {
         let rule = format!(
-            "`generate` accepts at most {VARIABLES_MAX} variables, each with {DIGITS_MIN} to 255 digits"
+            "`generate` accepts at most {VARIABLES_MAX} variables, each with its length from {DIGITS_MIN} to 255, as in `SECRET_KEY: 64`"
         );
         return Err(Error::File(rule));
     }

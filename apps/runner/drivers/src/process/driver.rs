@@ -45,12 +45,13 @@ impl Driver for ProcessDriver {
                 volumes,
                 files,
                 address,
+                port,
             } = &order.program
             else {
                 return Err(DriverError::Unsupported(order.program.kind()));
             };
             self.prepare(&order, tree, volumes.clone(), files.clone()).await?;
-            self.start_now(&order, run, path, *address)
+            self.start_now(&order, run, path, (*address, *port))
         })
     }
 

@@ -3,13 +3,14 @@
 //! Such a command ends when its client detaches, when the instance that it runs beside ends, and with this node's
 //! process: leftovers are found by their mark when the node starts again.
 
+use super::prepare::Layout;
 use super::{ProcessDriver, signal};
 use crate::{DriverError, Exec, ExecTarget, InstanceId, Program, Status};
 use nix::sys::signal::Signal;
 use onward_node::{CommandEvent, Input, RunningCommand, Terminal};
-use onward_runner_host::data::{AddedVolumes, UnsavedFiles};
+use onward_runner_host::data::{AddedVolumes, UnsavedFiles, copy_replaced_files, move_replaced_files};
 use onward_runner_host::environment;
-use onward_runner_host::files::{copy_tree, remove_tree, write_below};
+use onward_runner_host::files::remove_tree;
 use onward_runner_host::launch::{self, Launch};
 use onward_runner_host::marks::{COMMAND as MARK, Mark, Scan};
 use onward_runner_host::pipe::{Ends, pipe};
@@ -231,18 +232,14 @@ impl ProcessDriver {
         let (source, user, instances) = (tree.to_owned(), user.clone(), self.folder.clone());
         let made = tokio::task::spawn_blocking(move || {
             user.make_way(&instances, &scratch)?;
-            copy_tree(&source, &folder)?;
-            for (path, content) in &files {
-                write_below(&folder, path, &content.0)?;
-            }
-            for (name, path) in &volumes {
-                store.link_volume(&app, &user, name, (&folder, path), None)?;
-            }
-            fs::create_dir(&home)?;
-            fs::create_dir(&tmp)?;
-            [folder, home, tmp]
-                .iter()
-                .try_for_each(|folder| user.give(folder))?;
+            copy_replaced_files(&instances, &app)?;
+            let layout = Layout {
+                tree: &source,
+                volumes: &volumes,
+                files: &files,
+                build: None,
+            };
+            layout.create(&scratch, &store, &app, &user)?;
             AddedVolumes::note_start(&scratch);
             Ok(())
         });
@@ -284,6 +281,8 @@ impl Surroundings {
         };
         let unsaved = self.unsaved_files.clone().map(UnsavedFiles::of_command);
         let removed = tokio::task::spawn_blocking(move || {
+            // After a failure, the file is kept with the others.
+            let moved = move_replaced_files(&scratch);
             if let Some(mut files) = unsaved {
                 files.add_of_processes(&scratch);
                 files.finish();
@@ -291,7 +290,7 @@ impl Surroundings {
             remove_tree(&scratch)?;
             // The app's folder is removed with its last entry.
             let _ = scratch.parent().map(fs::remove_dir);
-            std::io::Result::Ok(())
+            moved
         });
         if let Ok(Err(error)) = removed.await {
             tracing::warn!(%error, "cannot remove the working directory of a finished command");

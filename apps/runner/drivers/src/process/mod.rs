@@ -25,7 +25,7 @@ use crate::tracker::Tracker;
 use crate::{DriverError, Handle, InstanceId, Order, Status, local};
 use nix::sys::signal::{Signal, killpg};
 use onward_ports::Reservation;
-use onward_runner_host::data::{Store, UnsavedFiles};
+use onward_runner_host::data::{Store, UnsavedFiles, move_replaced_files};
 use onward_runner_host::environment::prepend_path;
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
@@ -115,7 +115,25 @@ fn with_path(mut env: BTreeMap<String, String>, path: &[PathBuf], tree: &Path) -
         let joined = prepend_path(path, tree, env.get("PATH").map(AsRef::as_ref));
         env.insert("PATH".to_owned(), joined.to_string_lossy().into_owned());
     }
+    // uWSGI finds the packages only this way.
+    if path.iter().any(|it| it == Path::new(".venv/bin")) {
+        env.entry("VIRTUAL_ENV".to_owned())
+            .or_insert_with(|| tree.join(".venv").display().to_string());
+    }
     env
+}
+
+/// Reserves a port that no instance in `given` has. A fixed port must be free, or the app's routes would lead to another server.
+fn reserve(address: IpAddr, fixed: Option<u16>, given: &BTreeSet<u16>) -> Result<Reservation, DriverError> {
+    let Some(port) = fixed else {
+        return Reservation::ephemeral(address, |port| given.contains(&port))
+            .map_err(DriverError::io("cannot find a free port"));
+    };
+    let reserved = Reservation::if_free((address, port).into())
+        .map_err(DriverError::io(format!("cannot reserve port {port}")))?;
+    reserved
+        .filter(|_| !given.contains(&port))
+        .ok_or(DriverError::PortInUse(port))
 }
 
 impl ProcessDriver {
@@ -207,7 +225,7 @@ impl ProcessDriver {
         order: &Order,
         run: &str,
         path: &[PathBuf],
-        address: Option<IpAddr>,
+        (address, fixed_port): (Option<IpAddr>, Option<u16>),
     ) -> Result<Status, DriverError> {
         let id = &order.id;
         let record = match self.record(id) {
@@ -231,21 +249,17 @@ impl ProcessDriver {
                 record
             }
             None => {
-                let home = self.home(id);
-                for folder in [home.join("home"), home.join("tmp")] {
-                    fs::create_dir_all(&folder)
-                        .map_err(DriverError::io(format!("cannot create {}", folder.display())))?;
-                }
                 let mut ports = self.ports.lock().unwrap_or_else(PoisonError::into_inner);
                 let others = instances_in(&self.folder)
                     .into_iter()
+                    .filter(|other| {
+                        fixed_port.is_none() || !matches!(self.current_status(other), Status::Exited { .. })
+                    })
                     .filter_map(|id| self.record(&id));
                 let given = others.filter(|other| other.boot == self.boot);
                 let given = BTreeSet::from_iter(given.map(|other| other.port));
                 ports.retain(|reserved| given.contains(&reserved.port()));
-                let reserved =
-                    Reservation::ephemeral(address.unwrap_or(self.address), |port| given.contains(&port))
-                        .map_err(DriverError::io("cannot find a free port"))?;
+                let reserved = reserve(address.unwrap_or(self.address), fixed_port, &given)?;
                 let record = Record {
                     scope: self.scope.clone(),
                     address,
@@ -289,13 +303,9 @@ impl ProcessDriver {
         let errors = log
             .try_clone()
             .map_err(DriverError::io(format!("cannot open the log of instance {id}")))?;
-        let own = ["home", "tmp"].map(|name| order.user.give(&home.join(name)));
-        let given = own.into_iter().collect::<std::io::Result<()>>();
-        given
-            .and_then(|()| order.user.give_file(&log))
-            .map_err(DriverError::io(format!(
-                "cannot change the owner of instance {id}'s files to the app user"
-            )))?;
+        order.user.give_file(&log).map_err(DriverError::io(format!(
+            "cannot change the owner of instance {id}'s files to the app user"
+        )))?;
         if order.env.contains_key(STOPS_CHILDREN) {
             fs::write(home.join(STOPS_CHILDREN_FILE), "").map_err(DriverError::io(format!(
                 "cannot write the state file for instance {id}"
@@ -352,6 +362,7 @@ impl ProcessDriver {
             let (store, home, id) = (self.data.clone(), self.home(id), id.clone());
             let instances = self.folder.clone();
             let kept = tokio::task::spawn_blocking(move || {
+                move_replaced_files(&home)?;
                 store.keep_added_of_process(&id, &home)?;
                 if let Some(mut files) = UnsavedFiles::requested(&home) {
                     files.add_of_processes(&home);
@@ -364,7 +375,7 @@ impl ProcessDriver {
             kept.await
                 .unwrap_or_else(|error| Err(error.into()))
                 .map_err(DriverError::io(
-                    "cannot move the replica's files to its new volume".to_owned(),
+                    "cannot move the replica's files to its volumes".to_owned(),
                 ))?;
         }
         // `stop_kept` has no store for the instance's databases, so the node clears the directory when it forgets the instance.

@@ -5,7 +5,7 @@ use super::{POLL, ProcessDriver, signal};
 use crate::{DriverError, InstanceId, Order, Status, local};
 use nix::sys::signal::Signal;
 use onward_node::Unsealed;
-use onward_runner_host::data::Store;
+use onward_runner_host::data::{Store, move_replaced_files};
 use onward_runner_host::files::{copy_tree, remove_tree, write_below};
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::marks::Scan;
@@ -19,6 +19,33 @@ use std::time::{Duration, Instant};
 
 /// How long an instance of a former member of this machine may take to end.
 const PREDECESSOR_GRACE: Duration = Duration::from_secs(10);
+
+/// What a replica or a command starts with.
+pub(super) struct Layout<'a> {
+    pub(super) tree: &'a Path,
+    pub(super) volumes: &'a BTreeMap<String, String>,
+    pub(super) files: &'a BTreeMap<String, Unsealed>,
+    /// The build that existing volumes follow.
+    pub(super) build: Option<&'a str>,
+}
+
+impl Layout<'_> {
+    /// Creates the working directory, `$HOME` and `$TMPDIR` in `home`.
+    pub(super) fn create(&self, home: &Path, store: &Store, app: &Name, user: &User) -> std::io::Result<()> {
+        let directories = ["app", "home", "tmp"].map(|name| home.join(name));
+        // The node may have crashed just after it started a replica here.
+        move_replaced_files(home)?;
+        copy_tree(self.tree, &directories[0])?;
+        directories.iter().try_for_each(std::fs::create_dir_all)?;
+        for (path, content) in self.files {
+            write_below(&directories[0], path, &content.0)?;
+        }
+        for (name, path) in self.volumes {
+            store.link_volume(app, user, name, (home, path), self.build)?;
+        }
+        directories.iter().try_for_each(|it| user.give(it))
+    }
+}
 
 impl ProcessDriver {
     /// Gives an instance that was never started its copy of the tree, and removes the copies of earlier instances, but for the
@@ -35,7 +62,7 @@ impl ProcessDriver {
         }
         self.end_predecessors(&order.id.app).await;
         let home = self.home(&order.id);
-        let (source, folder) = (tree.to_owned(), self.work_folder(&order.id));
+        let source = tree.to_owned();
         let mut ended: Vec<InstanceId> = instances_in(&self.folder);
         ended.retain(|id| id.app == order.id.app && matches!(self.current_status(id), Status::Exited { .. }));
         ended.sort_by_key(|id| id.created);
@@ -47,16 +74,15 @@ impl ProcessDriver {
             for id in &ended {
                 clear(&store, &instances, id);
             }
-            user.make_way(&instances, &home)?;
-            copy_tree(&source, &folder)?;
-            for (path, content) in &files {
-                write_below(&folder, path, &content.0)?;
-            }
             let build = source.file_name().unwrap_or_default().to_string_lossy();
-            for (name, path) in &volumes {
-                store.link_volume(&app, &user, name, (&folder, path), Some(&build))?;
-            }
-            user.give(&folder)
+            let layout = Layout {
+                tree: &source,
+                volumes: &volumes,
+                files: &files,
+                build: Some(&build),
+            };
+            user.make_way(&instances, &home)?;
+            layout.create(&home, &store, &app, &user)
         });
         copied
             .await

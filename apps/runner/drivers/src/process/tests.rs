@@ -50,6 +50,7 @@ impl Bed {
                 run: run.to_owned(),
                 tree: self.scratch.path().join("tree"),
                 address: None,
+                port: None,
             },
             env: BTreeMap::from([("COLOR".to_owned(), "blue".to_owned())]),
             user: User::own(),

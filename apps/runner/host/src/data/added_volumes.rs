@@ -1,12 +1,13 @@
 //! Keeps what a replica has written at the paths that were declared as volumes after it started.
 
-use super::Store;
-use crate::files::{copy_tree, open, pinned, remove_tree, write_durably};
+use super::temporary::JOURNALS;
+use super::{Store, base_of};
+use crate::files::{copy_file, copy_tree, open, pinned, remove_tree, write_durably};
 use crate::instance::InstanceId;
 use crate::limits::check_depth;
 use crate::user::User;
 use nix::fcntl::OFlag;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Name, VolumePath};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
@@ -91,7 +92,7 @@ impl Store {
         Ok(())
     }
 
-    /// Saves a file at the path of the volume `name`. A volume is a directory, so the file is never merged.
+    /// Saves a file at the path of the volume `name`. That volume is a directory, so the file is never merged.
     pub fn keep_added_file(
         &self,
         id: &InstanceId,
@@ -112,6 +113,42 @@ impl Store {
         remove_tree(&content)
     }
 
+    /// Moves a file and its journals into a volume for that file.
+    fn keep_added_database(
+        &self,
+        id: &InstanceId,
+        added: &AddedVolumes,
+        name: &str,
+        (directory, file): (&Path, &str),
+        is_new: &dyn Fn(&fs::Metadata) -> bool,
+    ) -> io::Result<()> {
+        let names = JOURNALS
+            .iter()
+            .chain(&[""])
+            .map(|suffix| format!("{file}{suffix}"));
+        let parts = Vec::from_iter(names.filter_map(|name| {
+            let about = fs::symlink_metadata(directory.join(&name)).ok()?;
+            about.is_file().then_some((name, about))
+        }));
+        // SQLite creates an empty file at the first query, which must not conflict with what a release command has migrated.
+        let Some((_, owner)) = parts.iter().find(|(_, about)| about.len() > 0 && is_new(about)) else {
+            return Ok(());
+        };
+        let scratch = self.scratch_for_added(id)?;
+        let content = scratch.join("content");
+        fs::create_dir(&content)?;
+        for (part, _) in &parts {
+            copy_file(&directory.join(part), &content.join(part))?;
+        }
+        User::of_ids(&id.app.0, owner.uid(), owner.gid()).give(&content)?;
+        self.keep_added(id, added, name, &content)?;
+        // The file goes first. After a crash, a journal that is left equals the one in the volume.
+        for (part, _) in parts.iter().rev() {
+            fs::remove_file(directory.join(part))?;
+        }
+        remove_tree(&scratch)
+    }
+
     /// Moves the added volumes out of the directory `home` of a process that has ended.
     pub fn keep_added_of_process(&self, id: &InstanceId, home: &Path) -> io::Result<()> {
         let Some(added) = AddedVolumes::read(home) else {
@@ -130,12 +167,13 @@ impl Store {
                     .is_some_and(|it| changed_at(file) > changed_at(it))
         };
         for (name, path) in added.paths.iter().filter(|(_, path)| !path.starts_with('/')) {
-            let (parents, last) = path.rsplit_once('/').unwrap_or(("", path));
+            let place = VolumePath::parse(path);
+            let (parents, last) = place.path.rsplit_once('/').unwrap_or(("", place.path));
             let keep_if_file = |file: &Path| match fs::symlink_metadata(file) {
                 Ok(it) if it.is_file() && is_new(&it) => self.keep_added_file(id, &added, name, file),
                 _ => Ok(()),
             };
-            let mut parent = open(&home.join("app"), OFlag::O_DIRECTORY);
+            let mut parent = open(&base_of(home, place), OFlag::O_DIRECTORY);
             for part in parents.split_terminator('/') {
                 parent = parent.and_then(|it| {
                     keep_if_file(&pinned(&it).join(part))?;
@@ -145,6 +183,10 @@ impl Store {
             let Some(parent) = if_directory(parent)? else {
                 continue;
             };
+            if place.is_file {
+                self.keep_added_database(id, &added, name, (&pinned(&parent), last), &is_new)?;
+                continue;
+            }
             let source = pinned(&parent).join(last);
             keep_if_file(&source)?;
             if !has_newer_file(&source, &is_new, 0)? {

@@ -4,18 +4,23 @@
 
 mod added_volumes;
 mod directories;
+mod file_volumes;
 mod marker;
 mod seed;
+mod suggestions;
 mod temporary;
 mod unsaved;
 mod volumes;
 
 pub use added_volumes::AddedVolumes;
 pub use directories::{LocalDirectory, measure};
+pub use file_volumes::{copy_replaced_files, move_replaced_files};
 pub use marker::{Content, Marker};
 pub use seed::{Seed, sync_tree};
+pub use suggestions::suggest_volumes;
 pub use temporary::{database_in_tmp, is_named_like_a_database};
 pub use unsaved::{UnsavedFiles, UnsavedSummary};
+pub use volumes::base_of;
 
 use crate::files::{remove_tree, write_durably};
 use crate::permissions::close_to_others;

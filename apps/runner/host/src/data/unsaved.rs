@@ -26,7 +26,7 @@ const SUMMARY: &str = ".onward-summary";
 const FILES_MAX: usize = 10_000;
 /// For all writers of an app.
 const APP_BYTES_MAX: u64 = 256 << 20;
-const PLACES_MAX: usize = 4;
+const PLACES_MAX: usize = 6;
 const PLACE_CHARS_MAX: usize = 100;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The names of directories whose files an app can lose.
@@ -44,6 +44,9 @@ pub struct UnsavedSummary {
     pub places: BTreeSet<String>,
     /// Whether files were left out.
     pub is_incomplete: bool,
+    /// The paths of the volumes that would keep the files and databases of a process. Empty for a container.
+    #[serde(default)]
+    pub volumes: BTreeSet<String>,
 }
 
 impl UnsavedSummary {
@@ -114,19 +117,7 @@ impl UnsavedFiles {
 
     /// Whether a file, or the files in a directory, may be the app's data.
     pub fn is_wanted(&self, path: &Path) -> bool {
-        let is_disposable = |name: &std::ffi::OsStr| {
-            SKIPPED
-                .into_iter()
-                .chain(DISPOSABLE.split(' '))
-                .any(|it| name == it)
-                || name.as_bytes().ends_with(b"_history")
-        };
-        !(path.iter().any(is_disposable)
-            || path
-                .extension()
-                .is_some_and(|it| DISPOSABLE_EXTENSIONS.iter().any(|known| it == *known))
-            || SYSTEM.split_whitespace().any(|it| path.starts_with(it))
-            || (!self.has_databases && is_named_like_a_database(path)))
+        may_be_data(path) && (self.has_databases || !is_named_like_a_database(path))
     }
 
     pub fn note_incomplete(&mut self) {
@@ -166,6 +157,7 @@ impl UnsavedFiles {
 
     /// Adds what the processes with the directory `home` have created or changed.
     pub fn add_of_processes(&mut self, home: &Path) {
+        self.summary.volumes = super::suggest_volumes(home);
         if let Ok(started) = fs::metadata(home.join(STARTED)).and_then(|it| it.modified()) {
             self.visit(&home.join("app"), Path::new(""), started);
             self.visit(&home.join("home"), Path::new("~"), started);
@@ -200,7 +192,7 @@ impl UnsavedFiles {
 
     /// Writes the summary, unless there were no files.
     pub fn finish(self) {
-        if self.summary.places.is_empty() {
+        if self.summary.places.is_empty() && self.summary.volumes.is_empty() {
             return;
         }
         let written = DirBuilder::new()
@@ -212,6 +204,21 @@ impl UnsavedFiles {
             tracing::warn!(%error, directory = %self.destination.display(), "cannot keep the files that an app wrote outside of its volumes");
         }
     }
+}
+
+pub(super) fn may_be_data(path: &Path) -> bool {
+    let is_disposable = |name: &std::ffi::OsStr| {
+        SKIPPED
+            .into_iter()
+            .chain(DISPOSABLE.split(' '))
+            .any(|it| name == it)
+            || name.as_bytes().ends_with(b"_history")
+    };
+    !(path.iter().any(is_disposable)
+        || path
+            .extension()
+            .is_some_and(|it| DISPOSABLE_EXTENSIONS.iter().any(|known| it == *known))
+        || SYSTEM.split_whitespace().any(|it| path.starts_with(it)))
 }
 
 fn belongs_to_database(path: &Path) -> bool {

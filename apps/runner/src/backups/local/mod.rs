@@ -16,7 +16,7 @@ use crate::scratch::{Scratch, TempFile};
 use crate::{Link, Settings};
 use onward_node::{BoxFuture, Files, Live};
 use onward_runner_drivers::{InstanceId, Registry};
-use onward_runner_host::data::{Content, Store};
+use onward_runner_host::data::{Content, Store, copy_replaced_files};
 use onward_runner_host::wal::{self, Batch};
 use onward_statemachine::Millis;
 use onward_statemachine::deployments::apps::Name;
@@ -86,6 +86,8 @@ impl Copier for LocalCopier {
 
     fn pack<'a>(&'a self, app: &'a Name, is_dump: bool, paused: Writers) -> Copying<'a, Archive> {
         Box::pin(async move {
+            let (instances, name) = (self.commands.programs.instances.clone(), app.clone());
+            blocking(move || copy_replaced_files(&instances, &name)).await?;
             let packed = self.pack_files(app, is_dump, paused).await?;
             let (digest, size) = self.add(&packed.file).await?;
             Ok(Archive {
