@@ -26,6 +26,8 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
     );
     assert!(output.contains("start without the database shop.db"), "{output}");
     assert_eq!(run("cat plugins/login"), "fixed");
+    cluster.ok(&printed_command(&output));
+    assert_eq!(run("cat storage/drawing shop.db"), "mine\nrows\n");
     run("echo mine >notes");
     let restarted = cluster.cli(&["app", "restart", "shop"]);
     let output = String::from_utf8_lossy(&restarted.stderr);
@@ -72,6 +74,8 @@ with open(os.path.expanduser('~/.shop/starts'), 'a') as file: file.write(str(cou
 earlier = open('state.json').read() if os.path.exists('state.json') else ''
 with open('state.tmp', 'w') as file: file.write(earlier + str(count))
 os.rename('state.tmp', 'state.json')
+with open('local.py', 'a') as file: file.write(str(count))
+assert not os.path.islink('local.py')
 http.HTTPServer((os.environ['HOST'], int(os.environ['PORT'])), http.SimpleHTTPRequestHandler).serve_forever()
 ";
     clone.write("server", server);
@@ -81,20 +85,29 @@ http.HTTPServer((os.environ['HOST'], int(os.environ['PORT'])), http.SimpleHTTPRe
     let command = printed_command(&output);
     assert_eq!(
         command.join(" "),
-        "app set shop --volume shop-db=file:shop.db --volume state-json=file:state.json --volume shop=~/.shop"
+        "app set shop --volume local-py=file:local.py --volume shop-db=file:shop.db --volume state-json=file:state.json --volume shop=~/.shop"
     );
-    let starts = || cluster.ok(&["exec", "shop", "--", "sh", "-c", "cat state.json ~/.shop/starts"]);
+    let starts = || {
+        cluster.ok(&[
+            "exec",
+            "shop",
+            "--",
+            "sh",
+            "-c",
+            "cat state.json ~/.shop/starts local.py",
+        ])
+    };
     cluster.ok(&command);
-    assert_eq!(starts(), "1212");
+    assert_eq!(starts(), "121212");
 
     cluster.ok(&["app", "backup", "shop"]);
     clone.write("change", "");
     clone.commit("three");
     let output = clone.git(&push);
     assert!(!output.contains("--volume"), "{output}");
-    assert_eq!(starts(), "123123");
+    assert_eq!(starts(), "123123123");
     cluster.ok(&["app", "restore", "shop", "--yes"]);
-    assert_eq!(starts(), "123123", "the backup lacks the second start");
+    assert_eq!(starts(), "123123123", "the backup lacks the second start");
 }
 
 #[test]
@@ -136,7 +149,7 @@ fn an_app_that_ignores_its_port_runs_once_that_is_declared_and_never_on_the_port
         "--replicas",
         "2",
     ]);
-    assert!(output.contains("only a single-instance app"), "{output}");
+    assert!(output.contains("single"), "{output}");
 }
 
 #[test]

@@ -83,3 +83,19 @@ fn of_python() {
         push_twice(&cluster, tool, ("main.py", PYTHON_SERVER), &script);
     }
 }
+
+#[test]
+#[ignore = "downloads packages"]
+fn of_rust() {
+    let server = r#"use std::io::{Read, Write};
+fn main() {
+    let [host, port] = ["HOST", "PORT"].map(|name| std::env::var(name).unwrap());
+    for mut client in std::net::TcpListener::bind(format!("{host}:{port}")).unwrap().incoming().flatten() {
+        let text = format!("{} {}", include_str!("../version"), itoa::Buffer::new().format(1) == "1");
+        let _ = client.read(&mut [0; 4096]);
+        let _ = write!(client, "HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: {}\r\n\r\n{text}", text.len());
+    }
+}"#;
+    let script = "cargo init --name app && cargo add itoa";
+    push_twice(&Cluster::start(1), "cargo", ("src/main.rs", server), script);
+}

@@ -209,6 +209,22 @@ os._exit(3)
         &format!("push {}/git/shop main", cluster.nodes[0].http),
         "exited with status 3",
     );
+
+    let server = "import os, socket, time
+listener = socket.create_server((os.environ['HOST'], int(os.environ['PORT'])))
+print('Please configure a random SECRET_KEY\\n[ERROR] Worker (pid:7) exited with code 1.')
+time.sleep(600)
+";
+    clone.write("server", server);
+    clone.write(
+        "onward.yaml",
+        "kind: app\nname: shop\nspec: {health: {deadline_ms: 3000}}\n",
+    );
+    clone.commit("three");
+    clone.refused(
+        &format!("push {}/git/shop main", cluster.nodes[0].http),
+        "its workers exit; the app seems to need the variable SECRET_KEY",
+    );
 }
 
 #[test]

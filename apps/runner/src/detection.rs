@@ -4,7 +4,7 @@
 use crate::artifacts::{Artifacts, source_inputs};
 use crate::failure::Failure;
 use crate::sources::Code;
-use crate::unsaved_files::shell_word;
+use crate::unsaved_files::{shell_word, volume_flags};
 use onward_runner_builds::{BuildError, Dockerfile};
 use onward_runner_detect::{
     Detected, Directory, Language, Requirement, Tree, check_member, detect, detect_dependencies,
@@ -14,6 +14,7 @@ use onward_runner_drivers::{ProgramKind, Registry};
 use onward_statemachine::deployments::apps::{DIRECTORY, Detection, Name, Site, Source, SourceId, Spec};
 use onward_statemachine::deployments::builds::{Install, Plan, Runtime};
 use onward_statemachine::deployments::releases::Release;
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -327,6 +328,33 @@ fn next_steps(app: &Name, spec: &Spec, found: &Detected) -> Vec<String> {
     {
         steps.push(format!(
             "The app reads its allowed host names from {name}. To set them: onward env set {app} {name}=HOST --no-deploy"
+        ));
+    }
+    let volumes = spec.container.volumes.values();
+    let is_covered = |path: &&String| {
+        volumes
+            .clone()
+            .any(|it| Path::new(path).starts_with(it) || Path::new(it).starts_with(path))
+    };
+    let directories = BTreeSet::from_iter(
+        found
+            .data_directories
+            .iter()
+            .filter(|it| !is_covered(it))
+            .cloned(),
+    );
+    if let Some(flags) = volume_flags(spec, &directories) {
+        steps.push(format!(
+            "The source suggests that the app stores files in {}, which each deploy discards. To keep them: onward app set {app}{flags} --no-deploy",
+            Vec::from_iter(directories).join(", ")
+        ));
+    }
+    let is_provided = |file: &str| {
+        spec.container.options.mounts.contains_key(file) || volumes.clone().any(|it| it.ends_with(file))
+    };
+    for (example, file) in found.examples.iter().filter(|(_, file)| !is_provided(file)) {
+        steps.push(format!(
+            "{example} is only an example. If the app needs {file}, create that and commit it with `git add -f {file}`."
         ));
     }
     steps

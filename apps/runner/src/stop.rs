@@ -6,7 +6,7 @@ use crate::{AssignedApp, Batcher, InstanceReport, Link, LocalIngress, Report, un
 use onward_node::CallError;
 use onward_runner_drivers::kubernetes::POD_DELETED;
 use onward_runner_drivers::{Handle, InstanceId, Registry, Status, WITH_CLUSTER};
-use onward_runner_host::data::{AddedVolumes, Store};
+use onward_runner_host::data::{AddedVolumes, Store, UnsavedSummary, Writer};
 use onward_runner_host::diagnosis::amend;
 use onward_runner_host::logs::without_output;
 use onward_runner_host::processes::exit;
@@ -171,6 +171,11 @@ impl Stopper {
             if !added.paths.is_empty() && self.data.verify(&added.owner).await.is_err() {
                 added.has_successor = false;
             }
+            if !added.paths.is_empty() {
+                added.kept = self
+                    .store
+                    .kept_files(&id.app, &added.owner, assignment.team_name(&id.app));
+            }
             self.drivers
                 .note_added_volumes(id, added)
                 .map_err(CallError::transient)?;
@@ -186,6 +191,13 @@ impl Stopper {
         }
         self.drivers.stop(id, grace).await.map_err(CallError::transient)?;
         if let Some((app, destination)) = app.zip(unsaved) {
+            let writer = Writer {
+                app: id.app.clone(),
+                team: assignment.team_name(&id.app).to_owned(),
+                created: id.created,
+            };
+            // A full disk must not keep a replica from stopping.
+            let _ = UnsavedSummary::record_writer(&destination, writer);
             let files = unsaved_files::warning("the previous replica", &id.app, &app.declared, &destination);
             if let Some(text) = &files {
                 self.drivers.append_log(id, &format!("onward: {text}\n")).await;
@@ -206,18 +218,18 @@ impl Stopper {
         {
             for (name, path) in &added.paths {
                 let saved = self.store.unmerged_of(id, &added).join(name);
-                if saved.exists() {
-                    let text = format!(
-                        "warning: the files that the previous replica had in {path} could not be merged into volume `{name}`; an administrator can copy them within a week from {} on the app's node",
+                let text = if saved.exists() {
+                    format!(
+                        "warning: the files that the previous replica had in {path} could not be merged into volume `{name}`, which has other versions of them or is on another node; an administrator can copy them within a week from {} on the app's node",
                         saved.display()
-                    );
-                    self.link
-                        .report(Report::Note {
-                            id: successor.clone(),
-                            text,
-                        })
-                        .await?;
-                }
+                    )
+                } else if self.drivers.has_recovered(id, name) {
+                    format!("volume `{name}` has received the files that earlier replicas left in {path}")
+                } else {
+                    continue;
+                };
+                let id = successor.clone();
+                self.link.report(Report::Note { id, text }).await?;
             }
         }
         Ok(())
@@ -241,5 +253,6 @@ fn added_volumes(id: &InstanceId, app: &AssignedApp) -> Option<AddedVolumes> {
         paths,
         owner,
         has_successor,
+        kept: Vec::new(),
     })
 }

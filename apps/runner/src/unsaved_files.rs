@@ -89,6 +89,11 @@ fn advice(app: &Name, spec: &Spec, summary: &UnsavedSummary) -> String {
 
 /// The step that declares volumes at those of these paths that have none.
 pub(crate) fn declaration(app: &Name, spec: &Spec, paths: &BTreeSet<String>) -> Option<String> {
+    volume_flags(spec, paths).map(|flags| format!("run `onward app set {app}{flags}`"))
+}
+
+/// The flags for those volumes, each after a space.
+pub(crate) fn volume_flags(spec: &Spec, paths: &BTreeSet<String>) -> Option<String> {
     let declared = &spec.container.volumes;
     let mut names = BTreeSet::from_iter(declared.keys().cloned());
     let mut flags = String::new();
@@ -103,7 +108,7 @@ pub(crate) fn declaration(app: &Name, spec: &Spec, paths: &BTreeSet<String>) -> 
         let name = candidates.find(|name| names.insert(name.clone()))?;
         flags += &format!(" --volume {}", shell_word(&format!("{name}={path}")));
     }
-    (!flags.is_empty()).then(|| format!("run `onward app set {app}{flags}`"))
+    (!flags.is_empty()).then_some(flags)
 }
 
 /// Bash would expand a `~` after `=`.

@@ -2,7 +2,7 @@
 
 use onward_statemachine::deployments::addons::{self, Id};
 use onward_statemachine::deployments::apps::{
-    Backup, EnvValue, Name, Previews, Protocol, Service, Source, Spec,
+    Backup, EnvValue, Lifecycle, Name, Previews, Protocol, Restart, Service, Source, Spec,
 };
 use onward_statemachine::deployments::jobs::{Job, QueueOptions};
 use onward_statemachine::{Fault, View};
@@ -11,7 +11,9 @@ pub const BRANCH: &str = "next";
 /// The team that owns [`Workload::Notes`] and [`Workload::Shop`] if the plan creates it, and the names that it claims.
 pub const TEAM: &str = "lab";
 /// The services of [`Workload::Blog`].
-pub const SERVICES: [&str; 2] = ["db", "web"];
+pub const SERVICES: [&str; 3] = ["db", "web", COMPLETING];
+/// The service that exits with status 0 once it has started.
+const COMPLETING: &str = "setup";
 const BROKEN: &str = "BROKEN";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -132,7 +134,10 @@ fn service(group: Name, name: &str) -> Spec {
             .map(|it| (*it).to_owned())
             .collect(),
         is_one_off: false,
-        lifecycle: Default::default(),
+        lifecycle: Lifecycle {
+            restart: (name == COMPLETING).then_some(Restart::OnFailure),
+            ..Lifecycle::default()
+        },
     };
     Spec {
         service: Some(Box::new(service)),

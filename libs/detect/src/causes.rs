@@ -15,7 +15,8 @@ const DATABASES: [(&str, &[&str], &str); 4] = [
     ("mongodb", &["27017"], "MONGODB_URI"),
 ];
 const VARIABLES_MAX: usize = 5;
-const UNSET: [&str; 3] = [
+const UNSET: [&str; 4] = [
+    r"\b(?i:please (?:configure|set|provide|specify|define))(?: [a-z]+){0,3} [`']?([A-Z][A-Z0-9_]{3,60})\b",
     r#"(?:KeyError:|key not found:|nil for key) ['"]([A-Z][A-Z0-9_]{2,60})['"]"#,
     r#"\b([A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,40})\b['"`:]* (?i:(?:(?:env|environment) )?(?:var |variable |setting )?(?:is |was )?(?:not set|not defined|not found|undefined|missing|required|must be (?:set|defined|provided)|must not be empty|unbound variable|parameter not set))"#,
     r"\b(?i:missing|set the|required|undefined|variable not found)\b[^\n]{0,40}?\b([A-Z][A-Z0-9]{0,30}_[A-Z0-9_]{1,40})\b",
@@ -43,9 +44,14 @@ pub enum BuildCause {
     OutdatedLockFile(&'static str),
     /// By its name in Debian.
     MissingPackage(&'static str),
+    Download,
 }
 
-const BUILD_CAUSES: [(&str, BuildCause); 11] = [
+const BUILD_CAUSES: [(&str, BuildCause); 12] = [
+    (
+        "ENOTFOUND|EAI_AGAIN|npm error code E40[134]|Failed to download|No matching distribution|Could not resolve host",
+        BuildCause::Download,
+    ),
     (
         "ERR_OSSL_EVP_UNSUPPORTED",
         BuildCause::NeedsSetting(
@@ -182,6 +188,12 @@ pub fn cannot_load_app(output: &str) -> bool {
         .is_match(output)
 }
 
+/// Whether Gunicorn, Uvicorn or uWSGI reports that a worker has exited.
+pub fn has_failed_workers(output: &str) -> bool {
+    regex(r"Worker \(pid:\d+\) exited|Worker failed to boot|Child process \[\d+\] died|DAMN ! worker")
+        .is_match(output)
+}
+
 /// The language for which a dependency does not compile, or which has removed something that the app uses.
 pub fn too_new_language(output: &str) -> Option<Language> {
     [
@@ -245,6 +257,7 @@ mod tests {
             ("Set the API_TOKEN environment variable", variable("API_TOKEN")),
             ("start.sh: 1: APP_KEY: parameter not set", variable("APP_KEY")),
             ("KeyError: 'PRESENT'", None),
+            ("Please configure a REPOSITORY path", variable("REPOSITORY")),
             (
                 "JWT_SECRET: undefined\nSITE_URL is required",
                 variable("JWT_SECRET SITE_URL"),

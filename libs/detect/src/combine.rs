@@ -3,8 +3,8 @@
 use crate::plan::Plan;
 use crate::source::{Source, file_name, regex};
 use crate::{
-    DetectError, Detected, Language, Site, Tree, dockerfile, generators, go, heroku, node, php, python, ruby,
-    rust, unused,
+    DetectError, Detected, Language, Site, Tree, dockerfile, examples, generators, go, heroku, node, php,
+    python, ruby, rust, storage, unused,
 };
 
 type Detector = fn(&Source<'_>) -> Result<Option<Plan>, DetectError>;
@@ -145,6 +145,8 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
     {
         let migrates = regex(r"(?m)^release:|migrat|upgrade").is_match(procfile);
         detected.migrate = first.migrate.clone().filter(|_| !migrates);
+        detected.data_directories = storage::directories(source);
+        detected.examples = examples::of_settings(source);
         detected.hosts_variable.clone_from(&first.hosts_variable);
     }
     if detected.site.is_some() {

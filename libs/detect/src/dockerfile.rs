@@ -34,6 +34,15 @@ pub(crate) fn version(source: &Source<'_>, image: &str) -> Option<String> {
     versions.next_back().map(str::to_owned)
 }
 
+pub(crate) fn working_directory(source: &Source<'_>) -> Option<String> {
+    captures(r"(?mi)^WORKDIR\s+(/\S*?)/?$", &instructions(source)).pop()
+}
+
+pub(crate) fn volumes(source: &Source<'_>) -> Vec<String> {
+    let lists = captures(r"(?mi)^VOLUME\s+(.+)$", &instructions(source));
+    captures(r"(/[\w./-]+)", &lists.join(" "))
+}
+
 /// The last `ENTRYPOINT` and the last `CMD`, as shell text.
 fn parts(source: &Source<'_>) -> [Option<String>; 2] {
     let text = instructions(source);

@@ -20,6 +20,7 @@ mod rust;
 mod script;
 mod shell;
 mod source;
+mod storage;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -29,7 +30,9 @@ mod version;
 use std::collections::BTreeMap;
 use std::fmt;
 
-pub use causes::{BuildCause, Cause, cannot_load_app, find_build_cause, find_cause, too_new_language};
+pub use causes::{
+    BuildCause, Cause, cannot_load_app, find_build_cause, find_cause, has_failed_workers, too_new_language,
+};
 pub use combine::{detect, detect_dependencies};
 pub use examples::missing_settings_file;
 pub use heroku::AppJson;
@@ -150,6 +153,10 @@ pub struct Detected {
     pub migrate: Option<String>,
     /// The variable that lists the host names which the app accepts.
     pub hosts_variable: Option<String>,
+    /// The directories in which the app probably stores files.
+    pub data_directories: Vec<String>,
+    /// The examples of settings and databases, each with the file that the tree lacks.
+    pub examples: Vec<(String, String)>,
     /// For display: what the Dockerfile starts.
     pub dockerfile_command: Option<String>,
     /// Warnings for the person who deploys.

@@ -2,7 +2,7 @@
 
 use crate::plan::Plan;
 use crate::shell::{print, words};
-use crate::source::{Source, items, keys, parent, string};
+use crate::source::{Source, items, join, keys, parent, string};
 use crate::{DetectError, Language, Requirement};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -57,6 +57,13 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
 
     plan.run = index.map(|index| format!("exec heroku-php-apache2 {}", parent(index)));
     plan.is_server = index.is_some();
+    // Such an app has pages in the root, and an index only for a part of the site, such as `admin`.
+    let has_pages = !source.children(".", ".php").is_empty()
+        && source
+            .children(".", "")
+            .iter()
+            .any(|it| source.exists(&format!("{it}/index.php")));
+    plan.fallback = has_pages.then(|| "exec heroku-php-apache2 .".to_owned());
     let launcher = format!(
         "mkdir -p vendor/bin\ncd vendor/bin\nrm -f heroku-php-apache2 heroku-php-nginx onward-*.php\n\
          {} >onward-router.php\n{} >onward-htaccess.php\n{} >onward-apache.conf\n{} >heroku-php-apache2\n\
@@ -107,9 +114,14 @@ fn install(source: &Source<'_>, composer: &Value, plan: &mut Plan) {
     if !has_packages && composer["autoload"].is_null() && !source.exists("composer.lock") {
         return;
     }
-    if source.exists("vendor/autoload.php") {
-        plan.notes
-            .push("vendor is committed, so no PHP packages are installed.".to_owned());
+    let vendor = composer["config"]["vendor-dir"]
+        .as_str()
+        .and_then(|it| join(".", it));
+    let vendor = vendor.unwrap_or_else(|| "vendor".to_owned());
+    if source.exists(&format!("{vendor}/autoload.php")) {
+        plan.notes.push(format!(
+            "{vendor} is committed, so no PHP packages are installed."
+        ));
         return;
     }
     plan.build_env.insert("COMPOSER_ALLOW_SUPERUSER", "1");

@@ -3,15 +3,17 @@
 use crate::source::Source;
 use crate::{Detected, Tree, generators, python};
 
+pub(crate) const COMPOSE_FILES: &[&str] = &[
+    "compose.yaml",
+    "compose.yml",
+    "docker-compose.yaml",
+    "docker-compose.yml",
+];
+
 /// Files for other platforms. Not even a Dockerfile covers them.
 const DEPLOYMENT_FILES: [(&[&str], &str); 4] = [
     (
-        &[
-            "compose.yaml",
-            "compose.yml",
-            "docker-compose.yaml",
-            "docker-compose.yml",
-        ],
+        COMPOSE_FILES,
         "To deploy its services instead, name it in `compose` in onward.yaml, and push to a new app.",
     ),
     (

@@ -218,7 +218,8 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
     }
 }
 
-/// What was detected. Until the app has served, this includes the add-ons that it may lack.
+/// What was detected, without the warnings of the previous release. Until the app has served, this includes the add-ons that it
+/// may lack.
 fn detection_summary(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<String>, Fault> {
     // The declaration moves from the rollout to its release.
     let spec = match (&rollout.kind, rollout.release) {
@@ -232,7 +233,11 @@ fn detection_summary(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<V
     let detection = spec.lineage.detection.take().unwrap_or_default();
     let mut lines = detection.summary;
     let serves = instances::serving(view, app)?.and_then(|serving| serving.release);
-    if serves.is_none() || serves == rollout.release {
+    if let Some(number) = serves.filter(|_| serves != rollout.release) {
+        let known = releases::get(view, app, number)?.and_then(|release| release.spec.lineage.detection);
+        let known = known.unwrap_or_default().summary;
+        lines.retain(|line| !line.starts_with("warning: ") || !known.contains(line));
+    } else {
         let mut provided = addons::required(view, &spec)?;
         provided.extend(addons::of_app(view, app)?.into_iter().map(|(id, _)| id.kind));
         for kind in detection.clients.iter().filter(|kind| !provided.contains(*kind)) {

@@ -173,6 +173,11 @@ impl Registry {
         added.write(&id.home(&self.directory))
     }
 
+    /// Whether the stop of an instance has added the files of earlier instances to a volume.
+    pub fn has_recovered(&self, id: &InstanceId, volume: &str) -> bool {
+        AddedVolumes::has_recovered(&id.home(&self.directory), volume)
+    }
+
     /// Tells the next `stop` to copy the files that the instance has created to `destination`.
     pub fn request_unsaved_files(&self, id: &InstanceId, destination: &std::path::Path) {
         onward_runner_host::data::UnsavedFiles::request(&id.home(&self.directory), destination);

@@ -11,6 +11,7 @@ use crate::scratch::Scratch;
 use crate::{Link, LocalIngress, Report, Settings, unsaved_files};
 use onward_formats::reason::{last_line, without_output};
 use onward_node::Live;
+use onward_runner_detect::has_failed_workers;
 use onward_runner_drivers::wrong_address::{self, WrongAddress};
 use onward_runner_drivers::{ExecTarget, Handle, InstanceId, Registry};
 use onward_runner_host::data::{database_in_tmp, suggest_volumes};
@@ -66,7 +67,7 @@ impl Checker {
             health::until_healthy(&target, &release.spec.health).await?;
             if is_deploy && spec.detect && spec.protocol == Protocol::Http && spec.health.probe == Probe::Tcp
             {
-                self.request_home_page(id, spec, &target).await;
+                self.request_home_page(id, spec, &target).await?;
             }
             if spec.is_contained() || spec.site.is_some() {
                 return Ok(());
@@ -157,14 +158,41 @@ impl Checker {
         })
     }
 
-    /// Servers such as Gunicorn listen before they load the app, and exit if that fails.
-    async fn request_home_page(&self, id: &InstanceId, spec: &Spec, target: &health::Target) {
+    /// Servers such as Gunicorn listen before they load the app. If that fails, they exit or keep restarting their workers.
+    async fn request_home_page(
+        &self,
+        id: &InstanceId,
+        spec: &Spec,
+        target: &health::Target,
+    ) -> Result<(), Unhealthy> {
         let deadline = Duration::from_millis(spec.health.deadline_ms);
-        let status = match tokio::time::timeout(deadline, health::home_status(target)).await {
-            Ok(Some(status)) => status,
-            Ok(None) => return tokio::time::sleep(WORKER_RUNS).await,
-            Err(_) => return,
-        };
+        match tokio::time::timeout(deadline, health::home_status(target)).await {
+            Ok(Some(status)) => self.report_status(id, spec, target, status).await,
+            Ok(None) => tokio::time::sleep(WORKER_RUNS).await,
+            Err(_) => {
+                let problem = format!(
+                    "the app has not responded to a request for / within {} s",
+                    deadline.as_secs()
+                );
+                if has_failed_workers(&self.drivers.with_output("", id).await) {
+                    let mut unhealthy = Unhealthy::from(format!("{problem}, and its workers exit"));
+                    unhealthy.is_lasting = true;
+                    return Err(unhealthy);
+                }
+                self.warn(id, format!("{problem}; see `onward logs {}`", id.app))
+                    .await;
+            }
+        }
+        Ok(())
+    }
+
+    async fn report_status(
+        &self,
+        id: &InstanceId,
+        spec: &Spec,
+        target: &health::Target,
+        status: http::StatusCode,
+    ) {
         let host = target.host.as_deref().unwrap_or(&target.address);
         let is_guessed = spec.lineage.detection.as_ref().is_some_and(|it| it.run.is_some());
         // An API may have no home page, or require a token.
@@ -319,7 +347,9 @@ fn address_advice(app: &Name, spec: &Spec, found: &WrongAddress) -> String {
     let advice = "make the app listen on the address in the environment variables HOST and PORT";
     match found.port.filter(|_| !found.right_port) {
         Some(port) => {
-            format!("{advice}, or declare its port with `onward app set {app} --port {port} --no-deploy`")
+            format!(
+                "{advice}, or declare its port with `onward app set {app} --port {port} --single --no-deploy`"
+            )
         }
         None => advice.to_owned(),
     }

@@ -177,6 +177,9 @@ fn build_cause(app: &Name, spec: &Spec, reason: &str) -> Option<String> {
             BuildCause::OutdatedLockFile(command) => format!(
                 "the lock file does not match the dependencies: run `{command}` and commit the result"
             ),
+            BuildCause::Download => {
+                "the build cannot download a dependency: check that its version exists, and set a proxy or a mirror in `apps.build_env` if the nodes need one".to_owned()
+            }
             BuildCause::MissingPackage(package) if spec.is_contained() => {
                 format!("a dependency needs a system library: add {package} to `system_packages`")
             }
@@ -221,6 +224,7 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
                 names.join(", ")
             )
         }
+        Cause::MissingTable if reason.starts_with(RELEASE_COMMAND) => return None,
         Cause::MissingTable if spec.release_command().is_some() => {
             "the app's database lacks a table; if the release command creates it in a file, declare a volume for that file".to_owned()
         }
@@ -229,7 +233,7 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
         }
         Cause::PortInUse if spec.is_contained() => return None,
         Cause::PortInUse => {
-            format!("the app seems to use a fixed port: make it listen on $PORT, or declare a free one with `onward app set {app} --port PORT --no-deploy`")
+            format!("the app seems to use a fixed port: make it listen on $PORT, or declare a free one with `onward app set {app} --port PORT --single --no-deploy`")
         }
         Cause::MissingDatabase(kind, variable) if has_addon(kind) => {
             format!("the app does not seem to use its {kind} add-on: let it connect to ${variable}")

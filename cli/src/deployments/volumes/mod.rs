@@ -100,6 +100,18 @@ impl Owner {
         Ok(Owner { app, services })
     }
 
+    /// The app as it is now, unless another one has taken its name.
+    async fn current(&self, session: &Session<'_>) -> Result<App> {
+        let name = &self.app.name;
+        let app = session.client.app_get(name).await?.value;
+        if app.created != self.app.created {
+            return Err(Failure::Refused(format!(
+                "app `{name}` was deleted and created again meanwhile; run the command again"
+            )));
+        }
+        Ok(app)
+    }
+
     fn apps(&self) -> impl Iterator<Item = &App> {
         std::iter::once(&self.app).chain(&self.services)
     }
@@ -197,13 +209,15 @@ async fn replace(session: &mut Session<'_>, owner: Owner, volume: &str, content:
             "{name}: stopping; if this command is interrupted, run `onward app start {name}`"
         ));
     }
+    owner.current(session).await?;
     session.client.app_stop(name, None).await?;
     let replaced = async {
         until_stopped(session, &owner).await?;
-        restore_with(session, name, volume, content).await
+        restore_with(session, &owner, volume, content).await
     };
     let replaced = replaced.await;
     if owner.app.running {
+        owner.current(session).await?;
         start(session, &owner).await?;
     }
     replaced?;
@@ -296,10 +310,11 @@ fn local(error: impl std::fmt::Display) -> Failure {
 
 async fn restore_with(
     session: &mut Session<'_>,
-    app: &str,
+    owner: &Owner,
     volume: &str,
     content: Option<Content>,
 ) -> Result {
+    let app = &owner.app.name;
     let number = backups::back_up_silently(session, app).await?;
     let mut download = session.client.app_backup_stream(app, number, None).await?;
     let mut backup = tempfile::tempfile().map_err(local)?;
@@ -308,7 +323,7 @@ async fn restore_with(
     }
     let changed = tempfile::NamedTempFile::new().map_err(local)?;
     archive::replace_volume(backup, volume, content, changed.as_file()).map_err(local)?;
-    if session.client.app_get(app).await?.value.running {
+    if owner.current(session).await?.running {
         return Err(Failure::Refused(format!(
             "app `{app}` was started meanwhile, so nothing was changed; run the command again"
         )));

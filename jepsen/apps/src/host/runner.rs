@@ -32,6 +32,7 @@ const OFFER: Offer = Offer {
     processes: true,
     memory_mib: 4096,
 };
+const COMPLETED: &str = "it exited with status 0";
 /// How many records a job writes.
 const JOB_WRITES: usize = 6;
 
@@ -162,6 +163,11 @@ impl Runner {
             Action::TakeBackup { app, requested } => Box::pin(self.backups.take(&app, requested)).await,
             Action::RestoreBackup { app, requested } => Box::pin(self.backups.restore(&app, requested)).await,
             Action::Drain { id } => self.end(id, false, "it was stopped".to_owned()).await,
+            Action::Reap { id, reason } if reason == COMPLETED => {
+                self.stop(&id).await?;
+                self.report(Report::Instances(vec![InstanceReport::Completed { id }]))
+                    .await
+            }
             Action::Reap { id, reason } => self.end(id, true, reason).await,
             Action::Remove { id, forget } => {
                 self.stop(&id).await?;
@@ -363,6 +369,8 @@ impl Runner {
             || (troubled.has(Trouble::DiskFull) && !has_files)
         {
             process.exit("it exited with status 1");
+        } else if spec.may_complete() {
+            process.exit(COMPLETED);
         } else if let Some(variables) = variables {
             state.start_database(&self.daemon, (id, spec), &variables, &mut process);
         } else if workloads::is_stateful(directory) {
@@ -382,6 +390,7 @@ impl Runner {
     fn check_runs(&self, id: &InstanceId) -> Result<(), Stop> {
         match self.status(id) {
             Status::Running(_) => Ok(()),
+            Status::Exited { reason } if reason == COMPLETED => Ok(()),
             Status::Exited { reason } => Err(Failure::transient(reason).into()),
             Status::Absent => Err(Failure::transient("the instance no longer exists").into()),
         }

@@ -26,6 +26,9 @@ services:
     stop_signal: SIGKILL
     volumes: ['files:/files']
     depends_on: [store]
+  setup:
+    image: base
+    command: /busybox true
 volumes: {files: {}}
 ";
 const ENGINE: &str = r#"mkdir -p "$0" && cd "$0" && exec dockerd --data-root "$0/data" --exec-root "$0/exec" --pidfile "$0/pid" \
@@ -126,5 +129,12 @@ async fn expect(site: &Site<'_>, record: &str) -> anyhow::Result<()> {
     let found = site.insist(&read).await?.stdout;
     let failure = format!("the group should have `{record}`, but has `{}`", found.trim());
     ensure!(found.trim() == record, violation(Check::Records, failure));
-    Ok(())
+    let is_complete = async || {
+        let service = site
+            .try_query(site.any_server(), &format!("apps/{GROUP}-setup"))
+            .await;
+        service.is_some_and(|it| it["completed"] == true)
+    };
+    site.expect("the service that runs once is complete", is_complete)
+        .await
 }

@@ -58,6 +58,7 @@ mod send_logs;
 mod switch;
 mod upgrade;
 mod verify;
+mod volumes;
 mod wipe_machine;
 
 operations![
@@ -93,6 +94,7 @@ operations![
     switch,
     upgrade,
     verify,
+    volumes,
     wipe_machine,
 ];
 

@@ -112,3 +112,45 @@ fn only_the_example_of_a_file_that_the_output_misses_is_named() {
     assert_eq!(file("No module named 'local'").as_deref(), Some("local.py"));
     assert_eq!(file("loaded .env\nCannot find module 'express'"), None);
 }
+
+#[test]
+fn data_directories_come_from_the_image_the_compose_file_and_the_ignored_files() {
+    let found = detected(&[
+        ("index.php", ""),
+        (
+            "Dockerfile",
+            "WORKDIR /srv/app/\nVOLUME [\"/srv/app/boards\", \"/var/lib/other\"]",
+        ),
+        (
+            "compose.yaml",
+            "    volumes:\n      - './a:/srv/app/images/logos'\n      - .:/srv/app\n      - ./src:/srv/app/src\n",
+        ),
+        (
+            ".gitignore",
+            "/data/*\ndata/uploads/\ndb\ntests/data\nnode_modules\n",
+        ),
+        ("src/app.php", ""),
+        ("db/migrations/1.sql", ""),
+        ("user/config-sample.php", ""),
+        ("phpunit.xml.dist", ""),
+    ]);
+    assert_eq!(found.data_directories, ["boards", "data", "images/logos"]);
+    assert_eq!(
+        found.examples,
+        [("user/config-sample.php".to_owned(), "user/config.php".to_owned())]
+    );
+}
+
+#[test]
+fn a_php_app_may_have_its_packages_and_its_index_elsewhere() {
+    let composer = r#"{"require": {"a/b": "1"}, "config": {"vendor-dir": "lib/vendor"}}"#;
+    check(&[(
+        &[
+            ("composer.json", composer),
+            ("lib/vendor/autoload.php", ""),
+            ("go.php", ""),
+            ("admin/index.php", ""),
+        ],
+        &["run: exec heroku-php-apache2 .", "lib/vendor is committed"],
+    )]);
+}

@@ -294,11 +294,10 @@ fn check_fixed_port(spec: &Spec, port: u16) -> Result<(), Refusal> {
     if port < FIXED_PORT_MIN {
         return refuse("port", "must be at least 1024 outside a container");
     }
-    let replicas_max = spec.scale.as_ref().map_or(spec.replicas, |scale| scale.max);
-    if !spec.is_single() || replicas_max > 1 || spec.every_node {
+    if !spec.is_single() {
         return refuse(
             "port",
-            "outside a container, only a single-instance app can have a fixed port; run one replica, or listen on $PORT",
+            "outside a container, two replicas cannot share a fixed port; set `single: true`, or listen on $PORT",
         );
     }
     Ok(())

@@ -238,14 +238,11 @@ impl Spec {
     }
 
     /// Whether two instances never run at once. An app with volumes may well be a database, which two instances would
-    /// destroy. Two instances cannot listen on one fixed port.
+    /// destroy.
     pub fn is_single(&self) -> bool {
         let mut mounts = self.container.options.mounts.values();
-        self.single.unwrap_or_else(|| {
-            !self.container.volumes.is_empty()
-                || mounts.any(super::Mount::is_writable)
-                || self.fixed_port().is_some()
-        })
+        self.single
+            .unwrap_or_else(|| !self.container.volumes.is_empty() || mounts.any(super::Mount::is_writable))
     }
 
     /// The variables and fields that refer to secrets, each with the name of its secret.

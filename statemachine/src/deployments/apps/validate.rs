@@ -133,7 +133,7 @@ fn check_single(spec: &Spec) -> Result<(), Refusal> {
     let rule = match spec.single {
         Some(_) if spec.site.is_some() => "nothing of a static site runs: leave it out",
         Some(true) if spec.replicas > 1 => "one copy runs and never two: leave it out, or have one copy",
-        None if spec.replicas > 1 && spec.is_single() && spec.fixed_port().is_none() => {
+        None if spec.replicas > 1 && spec.is_single() => {
             "several copies would have the same volumes: say `single: false` if the program can share its files"
         }
         _ => return Ok(()),

@@ -5,9 +5,10 @@ use crate::{InstanceId, local};
 use bollard::models::{ChangeType, MountPoint};
 use bollard::query_parameters::DownloadFromContainerOptionsBuilder;
 use futures::StreamExt;
-use onward_runner_host::data::{AddedVolumes, is_named_like_a_database};
+use onward_runner_host::data::{AddedVolumes, Destination, is_named_like_a_database};
 use onward_runner_host::files::remove_tree;
 use onward_runner_host::limits::DiskGuard;
+use onward_statemachine::deployments::apps::VolumePath;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Component, Path, PathBuf};
@@ -72,7 +73,17 @@ impl ContainerDriver {
             });
             let has_entries =
                 is_anonymous_volume || changed.iter().any(|it| Path::new(it).parent() == Some(&path));
-            if !has_entries && !changed.iter().any(|it| Path::new(it) == path) {
+            let home = self.home(id);
+            let is_mounted = mounts.iter().any(|mount| {
+                mount.name.is_none() && mount.destination.as_deref().map(Path::new) == Some(&path)
+            });
+            let mut sources = Vec::new();
+            if !is_mounted && !AddedVolumes::has_recovered(&home, &name) {
+                let shown = path.strip_prefix(Path::new("/").join(directory)).unwrap_or(&path);
+                sources = added.sources(VolumePath::parse(&shown.to_string_lossy()), Some(&path));
+            }
+            let is_changed = has_entries || changed.iter().any(|it| Path::new(it) == path);
+            if !is_changed && sources.is_empty() {
                 continue;
             }
             let (store, id, added) = (self.shared.data.clone(), id.clone(), added.clone());
@@ -82,18 +93,36 @@ impl ContainerDriver {
             kept.push(path.clone());
             let moved = tokio::task::spawn_blocking(move || {
                 let last = path.file_name().unwrap_or_default().to_string_lossy();
-                let moved = downloaded.and_then(|()| {
-                    if has_entries {
-                        super::volumes::unpack(Some(&archive), &last, &unpacked, &content)?;
-                        return store.keep_added(&id, &added, &name, &content);
+                let keep = || {
+                    // The image may have nothing at the path of files that only earlier replicas wrote.
+                    let exists = downloaded
+                        .map(|()| true)
+                        .or_else(|error| if is_changed { Err(error) } else { Ok(false) })?;
+                    if is_changed && !has_entries {
+                        let single = scratch.join("single");
+                        tar::Archive::new(std::fs::File::open(&archive)?).unpack(&single)?;
+                        let file = single.join(&*last);
+                        if file.symlink_metadata().is_ok_and(|it| it.is_file()) {
+                            return store.keep_added_file(&id, &added, &name, &file);
+                        }
                     }
-                    tar::Archive::new(std::fs::File::open(&archive)?).unpack(&unpacked)?;
-                    let file = unpacked.join(&*last);
-                    if file.symlink_metadata().is_ok_and(|it| it.is_file()) {
-                        store.keep_added_file(&id, &added, &name, &file)?;
+                    super::volumes::unpack(exists.then_some(&archive), &last, &unpacked, &content)?;
+                    let destination = Destination {
+                        directory: &content,
+                        only: None,
+                        owner: &fs::symlink_metadata(&content)?,
+                        is_written: &|_| true,
+                    };
+                    let has_recovered = destination.recover(&sources)?;
+                    if has_entries || has_recovered {
+                        store.keep_added(&id, &added, &name, &content)?;
+                    }
+                    if has_recovered {
+                        AddedVolumes::note_recovered(&home, &name)?;
                     }
                     Ok(())
-                });
+                };
+                let moved: io::Result<()> = keep();
                 moved.and(remove_tree(&scratch))
             });
             moved.await??;

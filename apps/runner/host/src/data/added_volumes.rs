@@ -1,8 +1,8 @@
 //! Keeps what a replica has written at the paths that were declared as volumes after it started.
 
-use super::temporary::JOURNALS;
-use super::{Store, base_of};
-use crate::files::{copy_file, copy_tree, open, pinned, remove_tree, write_durably};
+use super::temporary::{JOURNALS, is_named_like_a_database};
+use super::{Destination, KeptFiles, Store, base_of};
+use crate::files::{copy_file, copy_tree, open, parent_below, pinned, remove_tree, write_durably};
 use crate::instance::InstanceId;
 use crate::limits::check_depth;
 use crate::user::User;
@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fs::{self, DirBuilder};
 use std::io;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, lchown};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -28,6 +28,9 @@ pub struct AddedVolumes {
     pub owner: Name,
     /// Whether the replica that replaces it can start on this node's data directory.
     pub has_successor: bool,
+    /// What earlier replicas have left, newest first.
+    #[serde(default)]
+    pub kept: Vec<KeptFiles>,
 }
 
 impl AddedVolumes {
@@ -130,7 +133,6 @@ impl Store {
             let about = fs::symlink_metadata(directory.join(&name)).ok()?;
             about.is_file().then_some((name, about))
         }));
-        // SQLite creates an empty file at the first query, which must not conflict with what a release command has migrated.
         let Some((_, owner)) = parts.iter().find(|(_, about)| about.len() > 0 && is_new(about)) else {
             return Ok(());
         };
@@ -168,6 +170,10 @@ impl Store {
         };
         for (name, path) in added.paths.iter().filter(|(_, path)| !path.starts_with('/')) {
             let place = VolumePath::parse(path);
+            // The files stay where they are kept, so a failure must not keep the replica from stopping.
+            if let Err(error) = recover(home, &added, name, place, &is_new) {
+                tracing::warn!(%error, instance = %id, volume = name, "cannot recover the files of earlier replicas");
+            }
             let (parents, last) = place.path.rsplit_once('/').unwrap_or(("", place.path));
             let keep_if_file = |file: &Path| match fs::symlink_metadata(file) {
                 Ok(it) if it.is_file() && is_new(&it) => self.keep_added_file(id, &added, name, file),
@@ -195,6 +201,7 @@ impl Store {
             let scratch = self.scratch_for_added(id)?;
             let (content, about) = (scratch.join("content"), fs::symlink_metadata(&source)?);
             copy_tree(&source, &content)?;
+            remove_empty_databases(&content)?;
             User::of_ids(&id.app.0, about.uid(), about.gid()).give(&content)?;
             self.keep_added(id, &added, name, &content)?;
             remove_tree(&source)?;
@@ -202,6 +209,54 @@ impl Store {
         }
         Ok(())
     }
+}
+
+/// Copies what earlier replicas have left for a volume to its path in the directory `home` of a process.
+fn recover(
+    home: &Path,
+    added: &AddedVolumes,
+    name: &str,
+    place: VolumePath<'_>,
+    is_written: &dyn Fn(&fs::Metadata) -> bool,
+) -> io::Result<()> {
+    let (base, sources) = (base_of(home, place), added.sources(place, None));
+    if sources.is_empty() || !base.exists() || AddedVolumes::has_recovered(home, name) {
+        return Ok(());
+    }
+    let (mut directory, last) = parent_below(&base, place.path)?;
+    let path = pinned(&directory).join(last);
+    // An earlier release mounts a later volume too.
+    if path.is_symlink() {
+        return Ok(());
+    }
+    let owner = fs::symlink_metadata(&base)?;
+    if !place.is_file {
+        if fs::create_dir(&path).is_ok() {
+            lchown(&path, Some(owner.uid()), Some(owner.gid()))?;
+        }
+        directory = open(&path, OFlag::O_DIRECTORY)?;
+    }
+    let destination = Destination {
+        directory: &pinned(&directory),
+        only: place.is_file.then_some(last),
+        owner: &owner,
+        is_written,
+    };
+    if destination.recover(&sources)? {
+        AddedVolumes::note_recovered(home, name)?;
+    }
+    Ok(())
+}
+
+/// SQLite creates an empty file at the first query, which must not conflict with what a release command has migrated.
+fn remove_empty_databases(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)?.flatten() {
+        let is_empty = entry.metadata().is_ok_and(|it| it.is_file() && it.len() == 0);
+        if is_empty && is_named_like_a_database(entry.file_name().as_ref()) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 /// A directory that cannot be opened may still have data.

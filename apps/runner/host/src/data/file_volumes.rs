@@ -1,7 +1,9 @@
 //! Keeps a volume for a single file up to date if the app replaces the file.
 //!
-//! A replica has a link to the file. Many apps save a file by renaming a new one over it, which replaces the link instead.
+//! A replica has a link to the file, or a copy if the file is source code. Many apps save a file by renaming a new one over it, which
+//! replaces the link instead.
 
+use super::added_volumes::STARTED;
 use super::volumes::{WRITING, base_of};
 use crate::files::{open, parent_below, pinned, write_durably};
 use crate::instance::instances_in;
@@ -14,7 +16,7 @@ use std::io;
 use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
 use std::sync::PoisonError;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 /// In the directory of a replica or a command, until that has ended.
 const RECORD: &str = "file-volumes.json";
@@ -54,9 +56,10 @@ pub fn move_replaced_files(home: &Path) -> io::Result<()> {
 }
 
 fn save(home: &Path, has_ended: bool) -> io::Result<()> {
-    if !home.join(RECORD).exists() {
+    let started = fs::metadata(home.join(STARTED)).and_then(|it| it.modified());
+    let Some(started) = started.ok().filter(|_| home.join(RECORD).exists()) else {
         return Ok(());
-    }
+    };
     let _alone = WRITING.lock().unwrap_or_else(PoisonError::into_inner);
     for (path, linked) in read(home) {
         let place = VolumePath::parse(&path);
@@ -65,7 +68,7 @@ fn save(home: &Path, has_ended: bool) -> io::Result<()> {
             continue;
         };
         let file = pinned(&parent).join(name);
-        if copy(&file, name, &linked)? && has_ended {
+        if copy(&file, name, &linked, started)? && has_ended {
             fs::remove_file(file)?;
         }
     }
@@ -76,7 +79,7 @@ fn save(home: &Path, has_ended: bool) -> io::Result<()> {
 }
 
 /// Returns whether the volume now has the content of `file`. If not, that is kept like any file outside of a volume.
-fn copy(file: &Path, name: &str, linked: &Linked) -> io::Result<bool> {
+fn copy(file: &Path, name: &str, linked: &Linked, started: SystemTime) -> io::Result<bool> {
     // A link cannot be opened this way.
     let (Ok(mut source), Ok(volume)) = (
         open(file, OFlag::O_NONBLOCK),
@@ -89,6 +92,7 @@ fn copy(file: &Path, name: &str, linked: &Linked) -> io::Result<bool> {
     let target = pinned(&volume).join(name);
     let stored_at = fs::symlink_metadata(&target).and_then(|it| it.modified());
     if !about.is_file()
+        || changed_at < started
         || volume.metadata()?.ino() != linked.inode
         || stored_at.is_ok_and(|at| at > changed_at)
     {
@@ -128,6 +132,7 @@ mod tests {
             store
                 .link_volume(&app, &User::own(), "db", place, Some("build"))
                 .unwrap();
+            crate::data::AddedVolumes::note_start(&home);
             fs::write(home.join("app/new"), text).unwrap();
             fs::rename(home.join("app/new"), home.join("app/db.json")).unwrap();
             home

@@ -312,7 +312,7 @@ pub(super) fn merge_if_compatible(content: &Path, directory: &Path, volume: &str
     merge(content, &seed.volume).map(|()| true)
 }
 
-fn fingerprint(path: &Path) -> io::Result<Option<String>> {
+pub(super) fn fingerprint(path: &Path) -> io::Result<Option<String>> {
     let mut hash = Context::new(&SHA256);
     match fs::symlink_metadata(path) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),

@@ -108,7 +108,7 @@ fn has_extension(extensions: &str, name: &str) -> bool {
         .is_some_and(|(_, it)| is_among(extensions, it))
 }
 
-fn is_code(name: &str) -> bool {
+pub(super) fn is_code(name: &str) -> bool {
     // These only keep a web server from listing a directory, or make it a package.
     has_extension(CODE, name) && !["index.php", "index.html", "index.htm", "__init__.py"].contains(&name)
 }

@@ -5,10 +5,11 @@
 use super::added_volumes::STARTED;
 use super::temporary::{JOURNALS, SKIPPED, SUFFIX, is_database, is_named_like_a_database};
 use super::{Store, measure};
-use crate::files::{open, pinned};
+use crate::files::{open, pinned, write_durably};
 use crate::instance::InstanceId;
 use crate::limits::{DEPTH_MAX, DiskGuard};
 use nix::fcntl::OFlag;
+use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -47,21 +48,50 @@ pub struct UnsavedSummary {
     /// The paths of the volumes that would keep the files and databases of a process. Empty for a container.
     #[serde(default)]
     pub volumes: BTreeSet<String>,
+    /// `None` for a command.
+    #[serde(default)]
+    pub writer: Option<Writer>,
+}
+
+/// The replica that has left the files.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Writer {
+    pub app: Name,
+    /// The app's name may pass to another team.
+    pub team: String,
+    pub created: Revision,
 }
 
 impl UnsavedSummary {
     pub fn read(destination: &Path) -> Option<Self> {
         serde_json::from_slice(&fs::read(destination.join(SUMMARY)).ok()?).ok()
     }
+
+    /// Lets a volume that is declared later get the files in `destination`, if there are any.
+    pub fn record_writer(destination: &Path, writer: Writer) -> io::Result<()> {
+        let Some(mut summary) = Self::read(destination) else {
+            return Ok(());
+        };
+        summary.writer = Some(writer);
+        write_durably(&destination.join(SUMMARY), &serde_json::to_vec(&summary)?)
+    }
 }
 
 impl Store {
+    pub(super) fn unsaved_of(&self, owner: &Name) -> PathBuf {
+        self.folder.join(format!("{owner}.{SUFFIX}{STORE}"))
+    }
+
+    pub(super) fn databases_of(&self, owner: &Name) -> PathBuf {
+        self.folder.join(format!("{owner}.{SUFFIX}"))
+    }
+
     pub fn unsaved_of_replica(&self, id: &InstanceId, owner: &Name) -> PathBuf {
         self.saved_of(id, owner, STORE)
     }
 
     pub fn unsaved_of_command(&self, owner: &Name, label: &str) -> PathBuf {
-        self.folder.join(format!("{owner}.{SUFFIX}{STORE}")).join(label)
+        self.unsaved_of(owner).join(label)
     }
 }
 
@@ -125,7 +155,8 @@ impl UnsavedFiles {
     }
 
     pub fn add(&mut self, path: &Path, bytes: u64, content: impl Read) {
-        if bytes == 0 || !self.is_wanted(path) {
+        // An app must not write the summary, which decides who gets the files.
+        if bytes == 0 || !self.is_wanted(path) || path.ends_with(SUMMARY) {
             return;
         }
         if self.summary.places.len() < PLACES_MAX {

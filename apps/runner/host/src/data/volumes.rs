@@ -1,5 +1,6 @@
 //! What volumes need besides a mount: links for apps outside containers, and the list of a group's services.
 
+use super::suggestions::is_code;
 use super::{Store, file_volumes};
 use crate::files::{copy_file, copy_tree, open, parent_below, pinned, remove_tree, write_durably};
 use crate::user::User;
@@ -95,7 +96,15 @@ impl Store {
             return symlink(volume, link);
         }
         file_volumes::record(home, &volume, path)?;
-        // SQLite resolves the link, so its journals are in the volume too.
+        if is_code(last) {
+            // An interpreter resolves the link, and would look for the rest of the app in the volume.
+            let directory = open(&volume, OFlag::O_DIRECTORY)?;
+            return match copy_file(&pinned(&directory).join(last), &link) {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+                copied => copied,
+            };
+        }
+        // SQLite resolves the link too, so its journals are in the volume.
         symlink(volume.join(last), link)
     }
 }

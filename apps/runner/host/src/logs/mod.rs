@@ -322,7 +322,8 @@ fn tail(log: &Path, offset: u64) -> Option<Vec<u8>> {
 /// The cause of a failure is often followed by a long traceback, so the first error is quoted too.
 fn last_lines(tail: &[u8]) -> Option<String> {
     let text = plain(&String::from_utf8_lossy(tail));
-    let lines = text.lines().map(str::trim_end).filter(|line| !line.is_empty());
+    let lines = text.lines().map(str::trim_end);
+    let lines = lines.filter(|line| !line.is_empty() && !line.starts_with("npm warn deprecated"));
     let lines = Vec::from_iter(lines.map(|line| String::from_iter(line.chars().take(QUOTED_LINE_CHARS))));
     let start = start_of_last(&lines, QUOTED_BYTES)?;
     let Some(error) = lines[..start].iter().find(|line| is_error(line)) else {

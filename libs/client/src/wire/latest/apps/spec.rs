@@ -35,7 +35,8 @@ pub struct Spec {
     /// `/app`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub base_image: Option<String>,
-    /// The port that the container listens on, also passed as `$PORT`. Default: the lowest port that the image exposes.
+    /// The port that the app listens on, also passed as `$PORT`. Default: the lowest port that the image exposes, or a free one.
+    /// Outside a container, it requires a single-instance app.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<u16>,
     /// The shell command that builds the app, run in the source tree. If omitted, the source is run without a build
@@ -54,7 +55,7 @@ pub struct Spec {
     pub resources: Resources,
     /// Persistent volumes, as a map of volume name to container path, such as `uploads: /var/www/uploads`. Like
     /// `$DATA_DIR`, volumes are local to their node. A relative path is in the app's working directory, and also works
-    /// without a container. Maximum: 16 volumes.
+    /// without a container. There, it can also begin with `~/`, or with `file:` for a single file. Maximum: 16 volumes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub volumes: BTreeMap<String, String>,
     /// The total number of replicas across all nodes (1 to 10000). Default: 1. Changes take effect without a deploy.
