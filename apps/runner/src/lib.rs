@@ -19,6 +19,7 @@ mod cleanup;
 mod commands;
 mod data;
 mod detection;
+mod detection_advice;
 mod disk_guard;
 mod disk_space;
 mod environment;

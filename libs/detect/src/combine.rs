@@ -146,6 +146,9 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
         let migrates = regex(r"(?m)^release:|migrat|upgrade").is_match(procfile);
         detected.migrate = first.migrate.clone().filter(|_| !migrates);
         detected.data_directories = storage::directories(source);
+        if plans.iter().all(|plan| plan.build.is_none()) {
+            detected.front_end = node::front_end(source);
+        }
         detected.examples = examples::of_settings(source);
         detected.hosts_variable.clone_from(&first.hosts_variable);
     }

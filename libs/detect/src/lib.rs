@@ -153,6 +153,8 @@ pub struct Detected {
     pub migrate: Option<String>,
     /// The variable that lists the host names which the app accepts.
     pub hosts_variable: Option<String>,
+    /// The directory of a front end that has its own build, if the app has none, and the command that builds it.
+    pub front_end: Option<(String, String)>,
     /// The directories in which the app probably stores files.
     pub data_directories: Vec<String>,
     /// The examples of settings and databases, each with the file that the tree lacks.

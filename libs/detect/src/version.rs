@@ -31,6 +31,10 @@ fn series_length(language: Language) -> usize {
 }
 
 impl Language {
+    pub fn default_version(self) -> &'static str {
+        series(self)[0]
+    }
+
     /// The series two releases before a version, which dependencies that lag behind usually support.
     pub fn older_than(self, version: &str) -> Option<&'static str> {
         let current = Partial::parse(version)?.truncated(series_length(self)).numbers;

@@ -78,6 +78,20 @@ pub(crate) fn has_build_script(source: &Source<'_>) -> bool {
     }
 }
 
+/// A directory with a usual name and a build script, and the command that builds it.
+pub(crate) fn front_end(source: &Source<'_>) -> Option<(String, String)> {
+    ["frontend", "client", "web", "ui", "app"]
+        .into_iter()
+        .find_map(|directory| {
+            let package = Package(source.json(&format!("{directory}/package.json")).ok()??);
+            let command = format!(
+                "cd {directory} && npm install --include=dev && npm run {}",
+                package.build_script()?
+            );
+            Some((directory.to_owned(), command))
+        })
+}
+
 pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
     let Some(package) = source.json("package.json")?.map(Package) else {
         return Ok(None);

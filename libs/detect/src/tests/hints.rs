@@ -154,3 +154,18 @@ fn a_php_app_may_have_its_packages_and_its_index_elsewhere() {
         &["run: exec heroku-php-apache2 .", "lib/vendor is committed"],
     )]);
 }
+
+#[test]
+fn a_front_end_in_a_subdirectory_is_found_if_the_app_builds_nothing() {
+    let client = ("client/package.json", r#"{"scripts": {"build": "vite build"}}"#);
+    let found = detected(&[client, ("package.json", r#"{"scripts": {"start": "node ."}}"#)]);
+    assert_eq!(
+        found.front_end.unwrap().1,
+        "cd client && npm install --include=dev && npm run build"
+    );
+    let root = (
+        "package.json",
+        r#"{"scripts": {"start": "node .", "build": "tsc"}}"#,
+    );
+    assert_eq!(detected(&[client, root]).front_end, None);
+}
