@@ -34,9 +34,10 @@ fn a_push_names_lost_files_updates_an_untouched_volume_and_explains_a_failure() 
     assert!(output.contains("wrote to notes"), "{output}");
 
     cluster.ok(&["env", "set", "shop", "NOTES=$DATA_DIR/notes", "--no-deploy"]);
-    clone.write("Procfile", "web: echo \"no directory $NOTES\"; exit 127\n");
-    clone.commit("unexpanded");
-    clone.refused(&push, "variables in the value of NOTES are not expanded");
+    clone.write("Procfile", "web: mkdir $NOTES && exec python3 app.py\n");
+    clone.commit("expanded");
+    clone.git(&push);
+    assert_eq!(run("ls -d $DATA_DIR/notes"), run("echo $NOTES"));
 
     clone.write(
         "Procfile",

@@ -266,3 +266,27 @@ fn protection_ends_only_on_request() {
     });
     assert!((4..=6).contains(&replacements.count()));
 }
+
+#[test]
+fn a_members_manifest_generates_and_mounts_only_the_secrets_of_their_team() {
+    let site = Secure::start(1);
+    let [red, blue] = ["red", "blue"].map(|team| Member::of_new_team(&site, team));
+    blue.ok("secret put theirs");
+    red.ok("secret put ours");
+    let declare = |secret: &str| {
+        let spec = format!("{{generate: {{KEY: 32}}, files: {{local.ini: {{secret: {secret}}}}}}}");
+        red.clone
+            .write("onward.yaml", &format!("kind: app\nname: shop\nspec: {spec}\n"));
+        red.clone.commit(secret);
+    };
+    declare("theirs");
+    let (is_accepted, output) = red.clone.try_git(&red.push("shop"));
+    assert!(!is_accepted && output.contains("theirs"), "{output}");
+
+    declare("ours");
+    red.clone.git(&red.push("shop"));
+    assert_eq!(red.ok("exec shop -- cat local.ini"), "value");
+    assert_eq!(red.ok("exec shop -- printenv KEY").trim().len(), 32);
+    assert!(red.ok("secret list").contains("shop-key"));
+    assert!(!blue.ok("secret list").contains("shop-key"));
+}

@@ -105,7 +105,6 @@ impl Detector {
         };
         let mut found = found.map_err(Failure::permanent)?;
         found.require(&spec.runtime);
-        found.notes.extend(next_steps(app, spec, &found));
         if let Some(command) = &spec.install {
             found.install_with(command);
         }
@@ -144,6 +143,8 @@ impl Detector {
             }
             other => other?,
         };
+        let is_contained = spec.is_contained() || runtimes.iter().any(|it| it.image.is_some());
+        found.notes.extend(next_steps(app, spec, &found, is_contained));
         Ok(describe(spec, found, runtimes, warnings))
     }
 

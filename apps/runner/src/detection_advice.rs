@@ -2,12 +2,12 @@
 
 use crate::unsaved_files::{shell_word, volume_flags};
 use onward_runner_detect::{Detected, Language};
-use onward_statemachine::deployments::apps::{Name, Spec};
+use onward_statemachine::deployments::apps::{Name, Spec, VolumePath};
 use std::collections::BTreeSet;
 use std::path::Path;
 
 /// The settings that the source seems to need, and that the app does not have yet.
-pub(crate) fn next_steps(app: &Name, spec: &Spec, found: &Detected) -> Vec<String> {
+pub(crate) fn next_steps(app: &Name, spec: &Spec, found: &Detected, is_contained: bool) -> Vec<String> {
     let mut steps = Vec::new();
     if let Some(command) = found
         .migrate
@@ -41,27 +41,11 @@ pub(crate) fn next_steps(app: &Name, spec: &Spec, found: &Detected) -> Vec<Strin
             shell_word(command)
         ));
     }
-    let volumes = spec.container.volumes.values();
-    let is_covered = |path: &&String| {
-        volumes
-            .clone()
-            .any(|it| Path::new(path).starts_with(it) || Path::new(it).starts_with(path))
-    };
-    let directories = BTreeSet::from_iter(
-        found
-            .data_directories
-            .iter()
-            .filter(|it| !is_covered(it))
-            .cloned(),
-    );
-    if let Some(flags) = volume_flags(spec, &directories) {
-        steps.push(format!(
-            "The source suggests that the app stores files in {}, which each deploy discards. To keep them: onward app set {app}{flags} --no-deploy",
-            Vec::from_iter(directories).join(", ")
-        ));
-    }
+    steps.extend(volumes_step(app, spec, found, is_contained));
     let is_provided = |file: &str| {
-        spec.container.options.mounts.contains_key(file) || volumes.clone().any(|it| it.ends_with(file))
+        let mut volumes = spec.container.volumes.values();
+        spec.container.options.mounts.contains_key(file)
+            || volumes.any(|it| VolumePath::parse(it).path == file)
     };
     for (example, file) in found.examples.iter().filter(|(_, file)| !is_provided(file)) {
         steps.push(format!(
@@ -69,6 +53,37 @@ pub(crate) fn next_steps(app: &Name, spec: &Spec, found: &Detected) -> Vec<Strin
         ));
     }
     steps
+}
+
+fn volumes_step(app: &Name, spec: &Spec, found: &Detected, is_contained: bool) -> Option<String> {
+    let directories = found.data_directories.iter().map(|path| (path, false));
+    let files = found
+        .installed_files
+        .iter()
+        .filter(|_| !is_contained)
+        .map(|path| (path, true));
+    let is_covered = |path: &str| {
+        let mut declared = spec
+            .container
+            .volumes
+            .values()
+            .map(|it| VolumePath::parse(it).path);
+        declared.any(|it| Path::new(path).starts_with(it) || Path::new(it).starts_with(path))
+    };
+    let missing = Vec::from_iter(directories.chain(files).filter(|(path, _)| !is_covered(path)));
+    let volumes = missing.iter().map(|&(path, is_file)| {
+        let volume = VolumePath {
+            is_file,
+            is_in_home: false,
+            path,
+        };
+        volume.to_string()
+    });
+    let flags = volume_flags(spec, &BTreeSet::from_iter(volumes))?;
+    Some(format!(
+        "The source suggests that the app stores data in {}, which each deploy discards. To keep it: onward app set {app}{flags} --no-deploy",
+        Vec::from_iter(missing.iter().map(|(path, _)| path.as_str())).join(", ")
+    ))
 }
 
 pub(crate) fn dockerfile_hint(found: &Detected) -> String {

@@ -10,9 +10,10 @@ use onward_runner_host::data::{AddedVolumes, Store, UnsavedSummary, Writer};
 use onward_runner_host::diagnosis::amend;
 use onward_runner_host::logs::without_output;
 use onward_runner_host::processes::exit;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Name, VolumePath};
 use onward_statemachine::deployments::instances::{Instance, State};
 use onward_statemachine::deployments::{self, apps};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -163,6 +164,26 @@ impl Stopper {
         Ok(())
     }
 
+    /// The warnings about what a stopped replica has left outside of its volumes. Its files are in `destination`.
+    async fn warnings(&self, id: &InstanceId, app: &AssignedApp, destination: &Path) -> Vec<String> {
+        let (name, spec) = (&id.app, &app.declared);
+        let files = unsaved_files::warning("the previous replica", name, spec, destination);
+        if let Some(text) = &files {
+            self.drivers.append_log(id, &format!("onward: {text}\n")).await;
+        }
+        // Each attempt of a deploy writes the same files, which no user has seen.
+        let volumes = UnsavedSummary::read(destination).unwrap_or_default().volumes;
+        if !volumes.is_empty() && app.instances.get(id).is_some_and(|it| it.active_from.is_none()) {
+            let text = unsaved_files::early_warning(name, spec, &volumes);
+            return Vec::from_iter(text.map(|text| format!("warning: {text}")));
+        }
+        // The driver has named these in the log.
+        let databases = self.store.saved_databases(id, spec.data_owner(name));
+        let databases =
+            databases.map(|saved| unsaved_files::database_warning(name, spec, saved, destination));
+        databases.into_iter().chain(files).collect()
+    }
+
     async fn stop(&self, id: &InstanceId, grace: Duration) -> Result<(), CallError> {
         let assignment = self.link.assignment();
         let app = assignment.apps.get(&id.app);
@@ -198,16 +219,8 @@ impl Stopper {
             };
             // A full disk must not keep a replica from stopping.
             let _ = UnsavedSummary::record_writer(&destination, writer);
-            let files = unsaved_files::warning("the previous replica", &id.app, &app.declared, &destination);
-            if let Some(text) = &files {
-                self.drivers.append_log(id, &format!("onward: {text}\n")).await;
-            }
-            // The driver has named these in the log.
-            let databases = self.store.saved_databases(id, app.declared.data_owner(&id.app));
-            let databases = databases
-                .map(|saved| unsaved_files::database_warning(&id.app, &app.declared, saved, &destination));
-            if assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL {
-                for text in databases.into_iter().chain(files) {
+            for text in self.warnings(id, app, &destination).await {
+                if assignment.feature_level >= apps::GROUPS_FEATURE_LEVEL {
                     let id = successor(id, app).unwrap_or(id).clone();
                     self.link.report(Report::Note { id, text }).await?;
                 }
@@ -224,7 +237,10 @@ impl Stopper {
                         saved.display()
                     )
                 } else if self.drivers.has_recovered(id, name) {
-                    format!("volume `{name}` has received the files that earlier replicas left in {path}")
+                    format!(
+                        "volume `{name}` has received files that earlier replicas left in {}, except where the app has written newer ones",
+                        VolumePath::parse(path).path
+                    )
                 } else {
                     continue;
                 };

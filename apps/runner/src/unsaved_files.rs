@@ -18,9 +18,14 @@ pub(crate) fn warning(writer: &str, app: &Name, spec: &Spec, destination: &Path)
     } else {
         "They are"
     };
+    let later = if summary.writer.is_some() {
+        ", and a new volume gets them"
+    } else {
+        ""
+    };
     Some(printable(&format!(
         "warning: {writer} wrote to {}, and new replicas start without those files; if the app needs them, {}. {kept} kept \
-         for a week in {} on its node",
+         for a week in {} on its node{later}",
         Vec::from_iter(summary.places.iter().map(String::as_str)).join(", "),
         advice(app, spec, &summary),
         destination.display()

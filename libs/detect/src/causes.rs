@@ -29,7 +29,7 @@ pub enum Cause {
     MissingVariables(Vec<String>),
     MissingTable,
     PortInUse,
-    /// As the app has named it.
+    /// Relative to the working directory if it is in there, or beginning with `~/`.
     MissingDirectory(String),
     /// SQLite does not name the file.
     MissingDatabaseFile,
@@ -160,26 +160,45 @@ pub fn find_cause(output: &str, is_set: impl Fn(&str) -> bool) -> Option<Cause> 
         return Some(Cause::MissingDatabaseFile);
     }
     let directory = capture(
-        r"(?:ENOENT|EACCES|EROFS): [a-z -]+, (?:mkdir|scandir) '([A-Za-z0-9_./-]{1,300})'",
+        r"(?:ENOENT|EACCES|EROFS): [a-z -]+, (?:mkdir|scandir) '([A-Za-z0-9_.@/-]{1,300})'",
         output,
     );
     let parent = || {
         capture(
-            r"(?:ENOENT: [a-z ]+, open|No such file or directory:|Permission denied:) '([A-Za-z0-9_./-]{1,300})/[^/']+'",
+            r"(?:ENOENT: [a-z ]+, open|No such file or directory:|Permission denied:) '([A-Za-z0-9_.@/-]{1,300})/[^/']+'",
             output,
         )
     };
     // Python has one message for files and directories. A name without an extension is usually a directory.
     let without_extension = || {
         capture(
-            r"(?:No such file or directory|Permission denied): '([A-Za-z0-9_./-]{0,300}/[A-Za-z0-9_-]{1,60})'",
+            r"(?:No such file or directory|Permission denied): '([A-Za-z0-9_.@/-]{0,300}/[A-Za-z0-9_-]{1,60})'",
+            output,
+        )
+    };
+    let described = || {
+        capture(
+            r"(?i)(?:directory|folder)[^'\n]{0,60}'([A-Za-z0-9_.@/-]{1,300})' does(?: not|n't) exist",
             output,
         )
     };
     directory
+        .or_else(described)
         .or_else(without_extension)
         .or_else(parent)
-        .map(Cause::MissingDirectory)
+        .map(|path| Cause::MissingDirectory(as_volume_path(&path)))
+}
+
+/// Shortens a path in the working directory or the home directory of a replica or a release command.
+fn as_volume_path(path: &str) -> String {
+    let Some(found) =
+        regex(r"(?:^|/[0-9-]+@[0-9]+|/run-[0-9a-f-]{36})/app(?:/|$)|(?:@[0-9]+|[0-9a-f-]{36})/(home)/")
+            .captures(path)
+    else {
+        return path.trim_start_matches("./").to_owned();
+    };
+    let base = if found.get(1).is_some() { "~/" } else { "" };
+    format!("{base}{}", &path[found.get_match().end()..])
 }
 
 /// Whether a server has not found the app's code, or a program has only printed its usage.
@@ -291,7 +310,15 @@ mod tests {
             ),
             (
                 "[Errno 2] No such file or directory: '/app/packages'",
-                Some(Cause::MissingDirectory("/app/packages".to_owned())),
+                Some(Cause::MissingDirectory("packages".to_owned())),
+            ),
+            (
+                "ENOENT: no such file or directory, mkdir '/var/lib/onward/apps/instances/app/1-4@89/app/var/app/x'",
+                Some(Cause::MissingDirectory("var/app/x".to_owned())),
+            ),
+            (
+                "The directory '/var/lib/onward/apps/instances/shop/1-4@89/home/.shop' does not exist",
+                Some(Cause::MissingDirectory("~/.shop".to_owned())),
             ),
             ("ENOENT: no such file or directory, open 'config.json'", None),
             ("required by x\n  code: 'MODULE_NOT_FOUND'", None),

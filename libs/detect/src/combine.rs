@@ -150,6 +150,9 @@ fn detect_in(source: &Source<'_>) -> Result<Detected, DetectError> {
             detected.front_end = node::front_end(source);
         }
         detected.examples = examples::of_settings(source);
+        if first.requirement.language == Language::Php && php::has_installer(source) {
+            detected.installed_files = storage::installed_files(source, &detected.examples);
+        }
         detected.hosts_variable.clone_from(&first.hosts_variable);
     }
     if detected.site.is_some() {

@@ -157,6 +157,8 @@ pub struct Detected {
     pub front_end: Option<(String, String)>,
     /// The directories in which the app probably stores files.
     pub data_directories: Vec<String>,
+    /// The files that the app's web installer probably writes.
+    pub installed_files: Vec<String>,
     /// The examples of settings and databases, each with the file that the tree lacks.
     pub examples: Vec<(String, String)>,
     /// For display: what the Dockerfile starts.

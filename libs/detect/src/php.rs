@@ -87,7 +87,26 @@ pub(crate) fn detect(source: &Source<'_>) -> Result<Option<Plan>, DetectError> {
              Configuration other than .htaccess is ignored, so files that only it protects are public.".to_owned(),
         );
     }
+    if has_installer(source) {
+        plan.notes.push(
+            "If the app's installer asks for a path, such as that of a database, enter one in $DATA_DIR (`onward exec APP -- \
+             printenv DATA_DIR`). The working directory changes with each deploy."
+                .to_owned(),
+        );
+    }
     Ok(Some(plan))
+}
+
+/// Whether the app is set up in a browser.
+pub(crate) fn has_installer(source: &Source<'_>) -> bool {
+    let pages = [
+        "install.php",
+        "install/index.php",
+        "admin/install.php",
+        "setup.php",
+        "setup/index.php",
+    ];
+    source.first(&pages).is_some()
 }
 
 /// The extensions that the app or one of its locked packages requires.

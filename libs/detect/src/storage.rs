@@ -1,4 +1,4 @@
-//! Guesses the directories in which an app stores files, before it has written any.
+//! Guesses where an app stores files, before it has written any.
 
 use crate::dockerfile;
 use crate::shell::is_plain;
@@ -7,9 +7,10 @@ use crate::unused::COMPOSE_FILES;
 use std::collections::BTreeSet;
 
 const DIRECTORIES_MAX: usize = 4;
+const FILES_MAX: usize = 2;
 const USUAL_NAMES: [&str; 6] = ["data", "db", "upload", "uploads", "storage", "attachments"];
 
-/// What the app's image and Compose file keep, and what its `.gitignore` excludes under a usual name.
+/// What the app's image and Compose file keep, and what its `.gitignore` excludes under a usual name or keeps empty.
 pub(crate) fn directories(source: &Source<'_>) -> Vec<String> {
     let mut mounted = captures(
         r#"(?m)^\s*-\s*['"]?[^\s:'"]+:(/[^\s:'"]+)(?::rw)?['"]?\s*$"#,
@@ -23,9 +24,12 @@ pub(crate) fn directories(source: &Source<'_>) -> Vec<String> {
 
     let ignore = source.text(&[".gitignore"]);
     let ignored = content_lines(&ignore).map(|line| line.trim_end_matches('*').trim_matches('/'));
-    let ignored = ignored.filter(|path| USUAL_NAMES.contains(&file_name(path)));
+    let ignored =
+        ignored.filter(|path| USUAL_NAMES.contains(&file_name(path)) || is_placeholder(source, path));
 
-    let is_temporary = regex(r"(?:^|/)(?:node_modules|vendor|logs?|cache|tmp|tests?|docs?|\.[^/]+)(?:/|$)");
+    let is_temporary = regex(
+        r"(?:^|/)(?:node_modules|vendor|logs?|cache|te?mp|dist|build|out|bin|static\w*|tests?|docs?|\.[^/]+)(?:/|$)",
+    );
     let candidates = in_app
         .chain(ignored)
         .filter(|path| is_plain(path) && !is_temporary.is_match(path));
@@ -37,6 +41,27 @@ pub(crate) fn directories(source: &Source<'_>) -> Vec<String> {
         .take(DIRECTORIES_MAX)
         .cloned()
         .collect()
+}
+
+/// The files that a PHP app's installer writes, by its `.gitignore`. An example of such a file is for the operator to complete.
+pub(crate) fn installed_files(source: &Source<'_>, examples: &[(String, String)]) -> Vec<String> {
+    let is_settings = regex(r"(?i)^(?:\.htaccess|[\w.-]*(?:config|settings)[\w.-]*\.php)$");
+    let ignore = source.text(&[".gitignore"]);
+    let ignored = content_lines(&ignore).map(|line| line.trim_start_matches('/').replace(".*", ".php"));
+    let is_missing = |path: &String| !source.exists(path) && examples.iter().all(|(_, file)| file != path);
+    let found = ignored
+        .filter(|path| is_plain(path) && is_settings.is_match(file_name(path)) && !path.starts_with("test"));
+    found
+        .filter(is_missing)
+        .filter_map(|path| join(".", &path))
+        .take(FILES_MAX)
+        .collect()
+}
+
+/// Whether Git has the directory only because of a file such as `.gitkeep`.
+fn is_placeholder(source: &Source<'_>, directory: &str) -> bool {
+    let entries = source.children(directory, "");
+    !entries.is_empty() && entries.iter().all(|path| file_name(path).starts_with('.'))
 }
 
 fn has_code(source: &Source<'_>, directory: &str) -> bool {

@@ -104,6 +104,10 @@ pub(crate) async fn rollout(
             return Some(outcome);
         }
     };
+    // A release that has failed may need more than its failure names.
+    for line in reader.read(|view| notes(view, app, &rollout)) {
+        sideband.write_line(&format!("{app}: {line}")).await;
+    }
     let release = rollout.release.filter(|_| rollout.step == Step::Done);
     let Some((release, commit)) = release.zip(rollout.commit.clone()) else {
         let reason = rollout.reason.as_deref().unwrap_or_default();
@@ -121,20 +125,6 @@ pub(crate) async fn rollout(
             _ => Outcome::Failed,
         });
     };
-    let row = reader.read(|view| releases::get(view, app, release));
-    let lineage = row.map(|row| row.spec.lineage).unwrap_or_default();
-    let shown = lineage
-        .detection
-        .map(|detection| detection.summary)
-        .unwrap_or_default();
-    for note in lineage.findings.notes.iter().filter(|note| !shown.contains(note)) {
-        let label = if note.starts_with("warning: ") {
-            ""
-        } else {
-            "note: "
-        };
-        sideband.write_line(&format!("{app}: {label}{note}")).await;
-    }
     sideband
         .write_line(&format!(
             "{app}: release {release} is serving commit {}",
@@ -145,6 +135,28 @@ pub(crate) async fn rollout(
         sideband.write_line(&format!("{app}: {url}")).await;
     }
     Some(Outcome::Serves)
+}
+
+/// The notes on a rollout's release, except for what was detected.
+fn notes(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Vec<String>, Fault> {
+    let Some(number) = rollout.release else {
+        return Ok(Vec::new());
+    };
+    let row = releases::get(view, app, number)?;
+    let lineage = row.map(|row| row.spec.lineage).unwrap_or_default();
+    let shown = lineage.detection.unwrap_or_default().summary;
+    let notes = lineage
+        .findings
+        .notes
+        .into_iter()
+        .filter(|note| !shown.contains(note));
+    Ok(Vec::from_iter(notes.map(|note| {
+        if note.starts_with("warning: ") {
+            note
+        } else {
+            format!("note: {note}")
+        }
+    })))
 }
 
 /// The option of `onward logs` that selects the output of a rollout's failed step.

@@ -4,6 +4,7 @@
 //! image that is built of such files may run as any user.
 
 use crate::limits::OOM_SCORE_ADJ;
+use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
 use std::fs::{self, Permissions};
 use std::io;
@@ -40,6 +41,20 @@ pub fn prepend_path(directories: &[PathBuf], base: &Path, rest: Option<&OsStr>) 
     }
     joined.push(rest.map_or_else(path, OsStr::to_owned));
     joined
+}
+
+/// Replaces `$DATA_DIR` and `${DATA_DIR}` in the values, because many apps read the path of their data from another variable.
+pub fn expand_data_dir(env: &mut BTreeMap<String, String>, directory: &str) {
+    let directory = env.get("DATA_DIR").map_or(directory, String::as_str).to_owned();
+    for value in env.values_mut().filter(|value| value.contains("DATA_DIR")) {
+        let (text, end) = value
+            .strip_suffix("$DATA_DIR")
+            .map_or((value.as_str(), ""), |start| (start, directory.as_str()));
+        *value = text
+            .replace("$DATA_DIR/", "${DATA_DIR}/")
+            .replace("${DATA_DIR}", &directory)
+            + end;
+    }
 }
 
 /// A program that makes files for apps, or is one.
@@ -81,6 +96,19 @@ fn with_system(path: &OsStr) -> OsString {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_the_data_directory_is_expanded() {
+        for (text, expected) in [
+            ("sqlite:///$DATA_DIR/a.db", "sqlite:////data/a.db"),
+            ("${DATA_DIR}_old:$DATA_DIR", "/data_old:/data"),
+            ("$DATA_DIRS $HOME", "$DATA_DIRS $HOME"),
+        ] {
+            let mut env = [("A".to_owned(), text.to_owned())].into();
+            expand_data_dir(&mut env, "/data");
+            assert_eq!(env["A"], expected);
+        }
+    }
 
     #[test]
     fn the_nodes_own_folders_come_first() {

@@ -79,7 +79,6 @@ impl Explainer {
         let mut advice = cause
             .or_else(|| unexpanded_path(spec, reason))
             .or_else(|| if spec.web_only { preview_note(spec) } else { None })
-            .or_else(|| unexpanded_variable(spec, reason))
             .or_else(|| self.missing_settings(&inputs, reason))
             .or_else(|| runtime_too_new(app, spec, reason))
             .or_else(|| usual_cause(app, spec, reason))
@@ -140,19 +139,6 @@ fn unexpanded_path(spec: &Spec, reason: &str) -> Option<String> {
          .venv/bin:/usr/local/bin:/usr/bin:/bin"
             .to_owned()
     })
-}
-
-/// Advice if the app has complained about a value such as `$DATA_DIR/files`.
-fn unexpanded_variable(spec: &Spec, reason: &str) -> Option<String> {
-    let output = output_of(reason);
-    let is_quoted = |text: &str| text.starts_with("$DATA_DIR") && output.contains(text);
-    let (name, _) = spec
-        .env
-        .iter()
-        .find(|(_, it)| matches!(it, EnvValue::Plain(text) if is_quoted(text)))?;
-    Some(format!(
-        "variables in the value of {name} are not expanded; set it at the start of `run`, as in `{name}=$DATA_DIR exec COMMAND`"
-    ))
 }
 
 /// Advice if a start command that Onward has chosen cannot load the app, or starts no server.
@@ -220,7 +206,7 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
             let settings = String::from_iter(names.iter().map(|name| format!(" {name}=VALUE")));
             let noun = if names.len() == 1 { "variable" } else { "variables" };
             format!(
-                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again",
+                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again; a path to keep can begin with '$DATA_DIR/'",
                 names.join(", ")
             )
         }
@@ -249,20 +235,16 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
             )
         }
         Cause::MissingDirectory(path) => {
-            let path = path
-                .rsplit_once("/app/")
-                .map_or(path.as_str(), |(_, relative)| relative)
-                .trim_start_matches("./");
-            if path.is_empty() || path == "." || path.ends_with("/app") || path.contains("..") {
-                return None;
-            }
-            if path.starts_with('/') && !spec.is_contained() {
-                return Some(format!(
-                    "the app cannot use {path} outside a container: configure it to use the relative path `data` instead, and run `onward app set {app} --volume data=data --no-deploy`"
-                ));
-            }
-            let step = declaration(app, spec, &[path.to_owned()].into())?;
-            format!("if the app stores its data in {path}, {step}")
+                if path.is_empty() || path == "." {
+                    return None;
+                }
+                if path.contains("..") || (path.starts_with('/') && !spec.is_contained()) {
+                    return Some(format!(
+                        "the app cannot use {path}, which is outside of its working directory: let it use $DATA_DIR instead, with a variable or with `onward app set {app} --run 'COMMAND' --no-deploy`"
+                    ));
+                }
+                let step = declaration(app, spec, &[path.clone()].into())?;
+                format!("if the app stores its data in {path}, {step}")
         }
     })
 }

@@ -127,14 +127,20 @@ fn data_directories_come_from_the_image_the_compose_file_and_the_ignored_files()
         ),
         (
             ".gitignore",
-            "/data/*\ndata/uploads/\ndb\ntests/data\nnode_modules\n",
+            "/data/*\ndata/uploads/\ndb\ntests/data\nnode_modules\ncontent/*\nconfig.inc.*\nuser/config.php\n",
         ),
         ("src/app.php", ""),
+        ("content/.keep", ""),
+        ("install.php", ""),
         ("db/migrations/1.sql", ""),
         ("user/config-sample.php", ""),
         ("phpunit.xml.dist", ""),
     ]);
-    assert_eq!(found.data_directories, ["boards", "data", "images/logos"]);
+    assert_eq!(
+        found.data_directories,
+        ["boards", "content", "data", "images/logos"]
+    );
+    assert_eq!(found.installed_files, ["config.inc.php"]);
     assert_eq!(
         found.examples,
         [("user/config-sample.php".to_owned(), "user/config.php".to_owned())]

@@ -273,6 +273,7 @@ impl ContainerDriver {
         if order.setup.service.is_none() {
             let path = self.data_path(app, order, config).await?;
             env.insert("DATA_DIR".to_owned(), path.to_owned());
+            onward_runner_host::environment::expand_data_dir(&mut env, path);
             binds.push(Bind::new(&self.data_folder(app), path, false));
         }
         let env = Vec::from_iter(env.iter().map(|(variable, value)| format!("{variable}={value}")));

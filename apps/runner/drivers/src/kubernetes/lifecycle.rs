@@ -153,6 +153,7 @@ impl KubernetesDriver {
         if !order.container.volumes.is_empty() {
             self.ensure_claim(app, order.pod.has_data).await?;
             variables.insert("DATA_DIR".to_owned(), DATA_DIR.to_owned());
+            onward_runner_host::environment::expand_data_dir(&mut variables, DATA_DIR);
         }
         let template = Template {
             cluster,

@@ -212,8 +212,11 @@ impl ProcessDriver {
         set("LANG", "C.UTF-8".into());
         set("HOME", home.clone().into());
         set("TMPDIR", tmp.clone().into());
-        set("DATA_DIR", self.data_folder(app, user).into());
-        for (name, value) in super::with_path(env, path, &folder) {
+        let data = self.data_folder(app, user);
+        let mut env = super::with_path(env, path, &folder);
+        environment::expand_data_dir(&mut env, &data.to_string_lossy());
+        set("DATA_DIR", data.into());
+        for (name, value) in env {
             set(&name, value.into());
         }
         set("HOST", "127.0.0.1".into());

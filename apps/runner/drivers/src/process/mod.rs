@@ -26,7 +26,7 @@ use crate::{DriverError, Handle, InstanceId, Order, Status, local};
 use nix::sys::signal::{Signal, killpg};
 use onward_ports::Reservation;
 use onward_runner_host::data::{Store, UnsavedFiles, move_replaced_files};
-use onward_runner_host::environment::prepend_path;
+use onward_runner_host::environment::{expand_data_dir, prepend_path};
 use onward_runner_host::files::write_durably;
 use onward_runner_host::instance::instances_in;
 use onward_runner_host::launch::Launch;
@@ -312,10 +312,10 @@ impl ProcessDriver {
             )))?;
         }
         onward_runner_host::data::AddedVolumes::note_start(&home);
-        let launch = Launch::new(
-            &order.user,
-            with_path(order.env.clone(), path, &self.work_folder(id)),
-        );
+        let data = self.data_folder(&id.app, &order.user);
+        let mut env = with_path(order.env.clone(), path, &self.work_folder(id));
+        expand_data_dir(&mut env, &data.to_string_lossy());
+        let launch = Launch::new(&order.user, env);
         let mut command = tokio::process::Command::new("/bin/sh");
         command
             .args(["-c", SUPERVISOR, "onward-instance", run])
@@ -328,7 +328,7 @@ impl ProcessDriver {
             .env("LANG", "C.UTF-8")
             .env("HOME", home.join("home"))
             .env("TMPDIR", home.join("tmp"))
-            .env("DATA_DIR", self.data_folder(&id.app, &order.user))
+            .env("DATA_DIR", data)
             .envs(launch.env)
             .env("HOST", record.address.unwrap_or(self.address).to_string())
             .env("PORT", record.port.to_string())

@@ -73,7 +73,7 @@ impl Survey {
             }
             if about.is_symlink() {
                 // It may be a volume already.
-                has_link = true;
+                has_link |= !is_later(about.modified());
             } else if about.is_dir() {
                 if !is_among(GENERATED_DIRECTORIES, &name) && path.split('/').count() < DEPTH_MAX {
                     let inner = self.visit(&entry.path(), &format!("{path}/"));
