@@ -178,6 +178,8 @@ fn commands_get_the_stop_signal_and_no_file_vanishes_unnoticed() {
         .and_then(|line| line.split(' ').find(|word| word.contains(".temporary")));
     let drawing = std::fs::read_to_string(format!("{}/storage/drawing", kept.expect("a directory")));
     assert_eq!(drawing.expect("the file is kept"), "mine\n");
+    project.ok("app set site --volume storage=storage");
+    assert_eq!(page(&cluster, "site", "storage/drawing"), "mine");
 
     project.ok("exec site -- cp worker plugins/upload");
     project.write("plugins/login", "three");

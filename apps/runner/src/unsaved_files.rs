@@ -19,7 +19,7 @@ pub(crate) fn warning(writer: &str, app: &Name, spec: &Spec, destination: &Path)
         "They are"
     };
     let later = if summary.writer.is_some() {
-        ", and a new volume gets them"
+        ", and a new volume gets those that do not conflict with newer files"
     } else {
         ""
     };

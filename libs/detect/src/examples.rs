@@ -8,7 +8,8 @@ const REPORTED_MAX: usize = 2;
 
 /// Each example in the first two levels of the tree, with the missing file that it stands for.
 fn all(source: &Source<'_>) -> Vec<(String, String)> {
-    let mark = regex(r"(?i)[._-](?:example|sample|dist|template|default|empty)\b|^(?:example|sample)[_.-]");
+    let mark =
+        regex(r"(?i)[._-](?:example|sample|dist|template|skeleton|default|empty)\b|^(?:example|sample)[_.-]");
     let top = source.children(".", "");
     let below = top.iter().flat_map(|directory| source.children(directory, ""));
     let paths = top.iter().cloned().chain(below).filter(|path| is_plain(path));

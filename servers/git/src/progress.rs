@@ -88,8 +88,15 @@ pub(crate) async fn rollout(
     let mute = Sideband::default();
     let sideband = if context.may_read(app) { sideband } else { &mute };
     sideband.write_line(&format!("{app}: rollout {number}")).await;
-    let followed = tokio::time::timeout(FOLLOW_TIMEOUT, steps(context, app, number, sideband));
+    let mut warnings = Vec::new();
+    let followed = tokio::time::timeout(
+        FOLLOW_TIMEOUT,
+        steps(context, app, number, sideband, &mut warnings),
+    );
     let followed = context.shutdown.run_until_cancelled(followed).await;
+    for line in warnings {
+        sideband.write_line(&format!("{app}: {line}")).await;
+    }
     let rollout = match followed {
         Some(Ok(Some(rollout))) => rollout,
         unfinished => {
@@ -182,7 +189,15 @@ fn failed_output(view: &dyn View, app: &Name, rollout: &Rollout) -> Result<Optio
 }
 
 /// Shows the steps of a rollout, and returns it when it has finished. Returns `None` if it is paused or deleted.
-async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &Sideband) -> Option<Rollout> {
+///
+/// The `warnings` of detection are left for the end, because the build's output would bury them.
+async fn steps(
+    context: &Context,
+    app: &Name,
+    number: RolloutNumber,
+    sideband: &Sideband,
+    warnings: &mut Vec<String>,
+) -> Option<Rollout> {
     let reader = &context.reader;
     let read = || reader.read(|view| instances::rollout(view, app, number));
     let mut steps_shown = 0;
@@ -200,7 +215,11 @@ async fn steps(context: &Context, app: &Name, number: RolloutNumber, sideband: &
                 };
                 is_build_shown = true;
                 for line in reader.read(|view| detection_summary(view, app, &rollout)) {
-                    sideband.write_line(&format!("  {line}")).await;
+                    if line.starts_with("warning: ") {
+                        warnings.push(line);
+                    } else {
+                        sideband.write_line(&format!("  {line}")).await;
+                    }
                 }
                 tokio::select! {
                     _ = build(context, app, &rollout, sideband) => {}

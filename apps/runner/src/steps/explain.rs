@@ -204,9 +204,11 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
     Some(match find_cause(output, |name| spec.env.contains_key(name))? {
         Cause::MissingVariables(names) => {
             let settings = String::from_iter(names.iter().map(|name| format!(" {name}=VALUE")));
+            let is_credential = |name: &String| ["KEY", "SECRET", "TOKEN", "PASS"].iter().any(|it| name.contains(it));
+            let paths = if names.iter().all(is_credential) { "" } else { "; a path to keep can begin with '$DATA_DIR/'" };
             let noun = if names.len() == 1 { "variable" } else { "variables" };
             format!(
-                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again; a path to keep can begin with '$DATA_DIR/'",
+                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again{paths}",
                 names.join(", ")
             )
         }
@@ -215,7 +217,7 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
             "the app's database lacks a table; if the release command creates it in a file, declare a volume for that file".to_owned()
         }
         Cause::MissingTable => {
-            format!("the app's database lacks a table: run its migrations with `onward app set {app} --release-command 'COMMAND'`")
+            format!("the app's database lacks a table: run its migrations with `onward app set {app} --release-command 'COMMAND' --no-deploy`, and deploy again")
         }
         Cause::PortInUse if spec.is_contained() => return None,
         Cause::PortInUse => {

@@ -9,9 +9,13 @@ use crate::source::{Source, capture, regex};
 const TOOLS: &str = ".onward/node";
 const TOOLS_BIN: &str = ".onward/node/bin";
 
-/// Native modules compile with the headers of the installed Node.js, which node-gyp would otherwise download.
+/// Native modules compile with the headers of the installed Node.js, which node-gyp would otherwise download. conda has those of
+/// libuv one level higher.
 const NODE_GYP: &str = r#"prefix=$(node -p 'path.resolve(process.execPath, "../..")' 2>/dev/null) || :
-[ ! -f "$prefix/include/node/node.h" ] || export npm_config_nodedir="${npm_config_nodedir:-$prefix}""#;
+if [ -f "$prefix/include/node/node.h" ] && [ -f "$prefix/include/node/uv.h" -o -f "$prefix/include/uv.h" ]; then
+    export npm_config_nodedir="${npm_config_nodedir:-$prefix}"
+    [ -f "$prefix/include/node/uv.h" ] || export CPATH="$prefix/include${CPATH:+:$CPATH}"
+fi"#;
 
 const LIFECYCLE_SCRIPTS: [&str; 7] = [
     "preinstall",

@@ -39,7 +39,7 @@ struct Survey {
 }
 
 #[derive(Default)]
-struct Found {
+struct Contents {
     has_code: bool,
     paths: BTreeSet<String>,
 }
@@ -56,8 +56,8 @@ impl Survey {
     }
 
     /// `prefix` is the path of `directory` with a final slash, or empty.
-    fn visit(&self, directory: &Path, prefix: &str) -> Found {
-        let mut found = Found::default();
+    fn visit(&self, directory: &Path, prefix: &str) -> Contents {
+        let mut found = Contents::default();
         let Ok(opened) = open(directory, OFlag::O_DIRECTORY) else {
             return found;
         };

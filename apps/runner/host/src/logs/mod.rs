@@ -347,7 +347,8 @@ fn start_of_last(lines: &[String], bytes_max: usize) -> Option<usize> {
 fn is_error(line: &str) -> bool {
     let line = line.to_lowercase();
     let is_marked = ERROR_MARKS.iter().any(|mark| line.contains(mark)) || line.ends_with("error");
-    is_marked && !line.trim_start().starts_with("npm warn")
+    // Gunicorn's report of a worker's exit follows the cause.
+    is_marked && !line.trim_start().starts_with("npm warn") && !line.contains("] worker ")
 }
 
 /// Text without control characters but line ends and tabs, and without the escape sequences that begin with one
