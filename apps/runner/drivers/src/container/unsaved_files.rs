@@ -92,21 +92,17 @@ impl ContainerDriver {
             let downloaded = self.download(&id, &path.to_string_lossy(), &archive).await;
             kept.push(path.clone());
             let moved = tokio::task::spawn_blocking(move || {
-                let last = path.file_name().unwrap_or_default().to_string_lossy();
                 let keep = || {
                     // The image may have nothing at the path of files that only earlier replicas wrote.
-                    let exists = downloaded
-                        .map(|()| true)
-                        .or_else(|error| if is_changed { Err(error) } else { Ok(false) })?;
-                    if is_changed && !has_entries {
-                        let single = scratch.join("single");
-                        tar::Archive::new(std::fs::File::open(&archive)?).unpack(&single)?;
-                        let file = single.join(&*last);
-                        if file.symlink_metadata().is_ok_and(|it| it.is_file()) {
-                            return store.keep_added_file(&id, &added, &name, &file);
-                        }
+                    let archive = (is_changed || downloaded.is_ok()).then(|| downloaded.map(|()| &archive));
+                    let last = path.file_name().unwrap_or_default().to_string_lossy();
+                    let archive = archive.transpose()?;
+                    if let Some(archive) = archive.filter(|_| !has_entries)
+                        && let Some(file) = single_file(archive, &scratch.join("single"), &last)?
+                    {
+                        return store.keep_added_file(&id, &added, &name, &file);
                     }
-                    super::volumes::unpack(exists.then_some(&archive), &last, &unpacked, &content)?;
+                    super::volumes::unpack(archive, &last, &unpacked, &content)?;
                     let destination = Destination {
                         directory: &content,
                         only: None,
@@ -122,8 +118,7 @@ impl ContainerDriver {
                     }
                     Ok(())
                 };
-                let moved: io::Result<()> = keep();
-                moved.and(remove_tree(&scratch))
+                keep().and(remove_tree(&scratch))
             });
             moved.await??;
         }
@@ -173,6 +168,16 @@ impl ContainerDriver {
         });
         saved.await?
     }
+}
+
+/// Unpacks an archive into `directory`, and returns the path of its entry `name` if that is a regular file.
+fn single_file(archive: &Path, directory: &Path, name: &str) -> io::Result<Option<PathBuf>> {
+    tar::Archive::new(File::open(archive)?).unpack(directory)?;
+    let file = directory.join(name);
+    Ok(file
+        .symlink_metadata()
+        .is_ok_and(|it| it.is_file())
+        .then_some(file))
 }
 
 /// Writes the first entry of an archive to `to`, if it is a regular file.

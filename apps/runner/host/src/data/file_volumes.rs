@@ -4,6 +4,7 @@
 //! replaces the link instead.
 
 use super::added_volumes::STARTED;
+use super::temporary::JOURNALS;
 use super::volumes::{WRITING, base_of};
 use crate::files::{open, parent_below, pinned, write_durably};
 use crate::instance::instances_in;
@@ -67,10 +68,32 @@ fn save(home: &Path, has_ended: bool) -> io::Result<()> {
         let Ok((parent, name)) = parent_below(&base_of(home, place), place.path) else {
             continue;
         };
-        let file = pinned(&parent).join(name);
-        if copy(&file, name, &linked, started)? && has_ended {
-            fs::remove_file(file)?;
+        let Ok(volume) = open(&linked.volume, OFlag::O_DIRECTORY) else {
+            continue;
+        };
+        let (from, to) = (pinned(&parent), pinned(&volume));
+        // Otherwise the file is kept like any other outside of a volume.
+        if volume.metadata()?.ino() != linked.inode || !is_newer(&from.join(name), &to.join(name), started) {
+            continue;
         }
+        // The journals in the volume belong to the former file. The file goes last, so that this is repeated after a crash.
+        for journal in JOURNALS.map(|suffix| format!("{name}{suffix}")) {
+            if from
+                .join(&journal)
+                .symlink_metadata()
+                .is_ok_and(|it| it.is_file())
+            {
+                copy(&from.join(&journal), &to, &journal)?;
+            } else if to.join(&journal).symlink_metadata().is_ok() {
+                fs::remove_file(to.join(journal))?;
+            }
+        }
+        if has_ended {
+            move_file(&from.join(name), &to, name)?;
+        } else {
+            copy(&from.join(name), &to, name)?;
+        }
+        volume.sync_all()?;
     }
     if has_ended && home.join(RECORD).exists() {
         fs::remove_file(home.join(RECORD))?;
@@ -78,36 +101,41 @@ fn save(home: &Path, has_ended: bool) -> io::Result<()> {
     Ok(())
 }
 
-/// Returns whether the volume now has the content of `file`. If not, that is kept like any file outside of a volume.
-fn copy(file: &Path, name: &str, linked: &Linked, started: SystemTime) -> io::Result<bool> {
-    // A link cannot be opened this way.
-    let (Ok(mut source), Ok(volume)) = (
-        open(file, OFlag::O_NONBLOCK),
-        open(&linked.volume, OFlag::O_DIRECTORY),
-    ) else {
-        return Ok(false);
-    };
-    let about = source.metadata()?;
-    let changed_at = UNIX_EPOCH + Duration::new(about.ctime().cast_unsigned(), about.ctime_nsec() as u32);
-    let target = pinned(&volume).join(name);
-    let stored_at = fs::symlink_metadata(&target).and_then(|it| it.modified());
-    if !about.is_file()
-        || changed_at < started
-        || volume.metadata()?.ino() != linked.inode
-        || stored_at.is_ok_and(|at| at > changed_at)
-    {
-        return Ok(false);
+fn changed_at(file: &fs::Metadata) -> SystemTime {
+    UNIX_EPOCH + Duration::new(file.ctime().cast_unsigned(), file.ctime_nsec() as u32)
+}
+
+/// Whether the app has written a regular file since its start, and nothing has written the stored one later.
+fn is_newer(file: &Path, stored: &Path, started: SystemTime) -> bool {
+    let stored_at = fs::symlink_metadata(stored).and_then(|it| it.modified());
+    let since = stored_at.map_or(started, |at| at.max(started));
+    fs::symlink_metadata(file).is_ok_and(|it| it.is_file() && changed_at(&it) >= since)
+}
+
+/// A rename also works on a full disk.
+fn move_file(file: &Path, volume: &Path, name: &str) -> io::Result<()> {
+    open(file, OFlag::O_NONBLOCK)?.sync_all()?;
+    match fs::rename(file, volume.join(name)) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => {
+            copy(file, volume, name).and_then(|()| fs::remove_file(file))
+        }
+        moved => moved,
     }
-    let mut new = tempfile::NamedTempFile::new_in(pinned(&volume))?;
-    io::copy(&mut source, &mut new)?;
+}
+
+fn copy(file: &Path, volume: &Path, name: &str) -> io::Result<()> {
+    let mut source = open(file, OFlag::O_NONBLOCK)?;
+    let about = source.metadata()?;
+    let mut new = tempfile::NamedTempFile::new_in(volume)?;
+    io::copy(&mut io::Read::take(&mut source, about.len()), &mut new)?;
     let written = new.as_file();
     fchown(written, Some(about.uid()), Some(about.gid()))?;
     written.set_permissions(about.permissions())?;
-    written.set_modified(changed_at)?;
+    // A write during the copy is then newer.
+    written.set_modified(changed_at(&about))?;
     written.sync_all()?;
-    new.persist(target)?;
-    volume.sync_all()?;
-    Ok(true)
+    new.persist(volume.join(name))?;
+    Ok(())
 }
 
 #[cfg(test)]
@@ -144,7 +172,10 @@ mod tests {
         copy_replaced_files(&instances, &app).unwrap();
         assert_eq!(stored(), "one");
         fs::write(first.join("app/db.json"), "two").unwrap();
+        fs::write(first.join("app/db.json-wal"), "new").unwrap();
+        fs::write(volume.join("db.json-journal"), "old").unwrap();
         move_replaced_files(&first).unwrap();
+        assert!(volume.join("db.json-wal").exists() && !volume.join("db.json-journal").exists());
         assert_eq!(stored(), "two");
         fs::write(first.join("app/db.json"), "late").unwrap();
         move_replaced_files(&first).unwrap();
