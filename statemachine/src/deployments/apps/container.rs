@@ -8,6 +8,7 @@ use super::{BUILD_OWNER, DIRECTORY, EnvValue, REBUILT, Refusal, Source, SourceId
 use crate::core::check_length;
 use crate::deployments::PROCESSES_FEATURE_LEVEL;
 use crate::deployments::builds::{Inputs, Recipe};
+use crate::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -255,7 +256,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     }
     match spec.container.port {
         Some(0) => return refuse("port", "it takes 1 to 65535"),
-        Some(port) if !spec.may_be_contained() && level >= super::GROUPS_FEATURE_LEVEL => {
+        Some(port) if !spec.may_be_contained() && level >= SAFEGUARDS_FEATURE_LEVEL => {
             check_fixed_port(spec, port)?;
         }
         Some(_) if !spec.may_be_contained() => {

@@ -98,7 +98,6 @@ impl Spec {
             if is_taken
                 || self.site.is_some()
                 || (path.starts_with('/') && !may_be_contained)
-                || (self.is_contained() && super::VolumePath::parse(&path).is_for_processes())
                 || !is_used(&name)
             {
                 continue;

@@ -5,6 +5,7 @@
 use super::container::{is_absolute_path, is_relative_path, refuse};
 use super::{GROUPS_FEATURE_LEVEL, PATH_BYTES_MAX, Refusal, Spec};
 use crate::core::{check_label, check_length};
+use crate::deployments::data::SAFEGUARDS_FEATURE_LEVEL;
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -74,7 +75,7 @@ pub(super) fn check(spec: &Spec, level: u32) -> Result<(), Refusal> {
     }
     paths
         .into_iter()
-        .filter(|path| is_in_app(path))
+        .filter(|path| level >= SAFEGUARDS_FEATURE_LEVEL && is_in_app(path))
         .try_for_each(|path| check_relative(spec, VolumePath::parse(path)))
 }
 
@@ -89,21 +90,6 @@ fn check_relative(spec: &Spec, volume: VolumePath<'_>) -> Result<(), Refusal> {
         return refuse(
             "volumes",
             "paths that begin with `file:` or `~/` require an app outside a container; name a directory of the image",
-        );
-    }
-    let mut others = spec.container.volumes.values().map(|it| VolumePath::parse(it));
-    let is_inside = |other: VolumePath<'_>| {
-        other != volume
-            && other.is_in_home == volume.is_in_home
-            && std::path::Path::new(volume.path).starts_with(other.path)
-    };
-    if !spec.may_be_contained() && others.any(is_inside) {
-        return refuse(
-            "volumes",
-            &format!(
-                "`{:.200}` is inside another volume; remove one of them",
-                volume.path
-            ),
         );
     }
     Ok(())
