@@ -8,7 +8,7 @@ use super::{streams, transfer};
 use crate::counters::Counters;
 use crate::membership::FORWARD_TIMEOUT;
 use crate::node::core::NodeCore;
-use crate::platform::net::{Listen, ReadHalf, WriteHalf};
+use crate::platform::net::{Incoming, Listen, ReadHalf, WriteHalf};
 use crate::types::TypeConfig;
 use futures::{FutureExt, StreamExt, stream};
 use onward_node::membership::Activation;
@@ -40,8 +40,8 @@ const NOT_CAUGHT_UP: &str = "this node started with an empty log and has not cau
 pub(crate) async fn serve(core: Arc<NodeCore>, listener: Box<dyn Listen>) {
     while let Some(accepted) = core.token().run_until_cancelled(listener.accept()).await {
         match accepted {
-            Ok((read, write, from)) => {
-                let serving = serve_connection(core.clone(), read, write, from);
+            Ok(incoming) => {
+                let serving = serve_connection(core.clone(), incoming);
                 let token = core.token().clone();
                 core.tasks()
                     .spawn(async move { token.run_until_cancelled_owned(serving).await });
@@ -54,7 +54,15 @@ pub(crate) async fn serve(core: Arc<NodeCore>, listener: Box<dyn Listen>) {
     }
 }
 
-async fn serve_connection(core: Arc<NodeCore>, read: ReadHalf, write: WriteHalf, from: SocketAddr) {
+async fn serve_connection(
+    core: Arc<NodeCore>,
+    Incoming {
+        read,
+        write,
+        from,
+        socket,
+    }: Incoming,
+) {
     let greet = async {
         let accepted = core.peers.net.accepted(read, write).await;
         let (mut read, mut write) = accepted.inspect_err(|error| refuse_stranger(&core, from, error))?;
@@ -70,7 +78,7 @@ async fn serve_connection(core: Arc<NodeCore>, read: ReadHalf, write: WriteHalf,
         Err(_) => return tracing::debug!(%from, "peer handshake timed out"),
     };
     if hello.lane == Lane::Service {
-        if let Err(error) = streams::serve(&core, hello.from, read, write).await {
+        if let Err(error) = streams::serve(&core, hello.from, (read, write), socket).await {
             tracing::debug!(%from, node = hello.from, %error, "peer stream closed");
         }
         return;

@@ -6,6 +6,7 @@
 use super::frame::{self, Lane};
 use super::liveness::Monitor;
 use crate::node::core::NodeCore;
+use crate::platform::movable::MovableSocket;
 use crate::platform::net::{ReadHalf, WriteHalf};
 use crate::types::PeerNode;
 use onward_node::BoxFuture;
@@ -88,8 +89,8 @@ fn error(node: NodeId, what: &str) -> io::Error {
 pub(super) async fn serve(
     core: &NodeCore,
     from: u64,
-    mut read: ReadHalf,
-    mut write: WriteHalf,
+    (mut read, mut write): (ReadHalf, WriteHalf),
+    socket: Option<MovableSocket>,
 ) -> io::Result<()> {
     let find = async {
         let length = read.read_u8().await?;
@@ -105,5 +106,10 @@ pub(super) async fn serve(
         // This node has not yet learned of a new member. TCP's own timeouts apply.
         None => tokio::io::join(read, write),
     };
-    core.tasks().aside(serve(stream)).await
+    let serving = async move {
+        socket.as_ref().map_or(Ok(()), MovableSocket::move_here)?;
+        serve(stream).await;
+        Ok(())
+    };
+    core.tasks().aside(serving).await?
 }

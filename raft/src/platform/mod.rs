@@ -6,6 +6,7 @@ pub(crate) mod fault;
 pub(crate) mod files;
 pub(crate) mod full_disk;
 pub(crate) mod marker_file;
+pub(crate) mod movable;
 pub(crate) mod net;
 pub(crate) mod runtime;
 pub(crate) mod slots;

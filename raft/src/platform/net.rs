@@ -1,5 +1,6 @@
 //! Streams between peers behind a trait: TCP in production, a simulated network in simulation.
 
+use super::movable::MovableSocket;
 use nix::sys::socket::setsockopt;
 use nix::sys::socket::sockopt::{KeepAlive, TcpKeepCount, TcpKeepIdle, TcpKeepInterval, TcpUserTimeout};
 use onward_node::BoxFuture;
@@ -29,10 +30,18 @@ pub(crate) trait Net: Send + Sync + 'static {
     }
 }
 
+/// A stream that another node has opened.
+pub(crate) struct Incoming {
+    pub(crate) read: ReadHalf,
+    pub(crate) write: WriteHalf,
+    pub(crate) from: SocketAddr,
+    /// `None` in simulation.
+    pub(crate) socket: Option<MovableSocket>,
+}
+
 /// Accepts streams.
 pub(crate) trait Listen: Send + Sync + 'static {
-    /// The next stream, and the address that opened it.
-    fn accept(&self) -> BoxFuture<'_, io::Result<(ReadHalf, WriteHalf, SocketAddr)>>;
+    fn accept(&self) -> BoxFuture<'_, io::Result<Incoming>>;
     fn local_address(&self) -> io::Result<SocketAddr>;
 }
 
@@ -82,12 +91,18 @@ impl Net for Tcp {
 }
 
 impl Listen for TcpListener {
-    fn accept(&self) -> BoxFuture<'_, io::Result<(ReadHalf, WriteHalf, SocketAddr)>> {
+    fn accept(&self) -> BoxFuture<'_, io::Result<Incoming>> {
         Box::pin(async move {
             let (stream, from) = TcpListener::accept(self).await?;
             // Only the end that dialed knows the connection's purpose yet, and only that end can replace it.
-            let (read, write) = halves(stream, None)?;
-            Ok((read, write, from))
+            prepare(&stream, None)?;
+            let (read, write, socket) = MovableSocket::split(stream);
+            Ok(Incoming {
+                read,
+                write,
+                from,
+                socket: Some(socket),
+            })
         })
     }
 

@@ -6,7 +6,7 @@
 
 use super::process::Process;
 use super::world::World;
-use crate::platform::net::{Listen, Net, ReadHalf, WriteHalf};
+use crate::platform::net::{Incoming, Listen, Net, ReadHalf, WriteHalf};
 use bytes::{Buf, Bytes};
 use onward_node::BoxFuture;
 use rand::RngExt;
@@ -448,10 +448,16 @@ impl Drop for Listener {
 }
 
 impl Listen for Listener {
-    fn accept(&self) -> BoxFuture<'_, io::Result<Connection>> {
+    fn accept(&self) -> BoxFuture<'_, io::Result<Incoming>> {
         Box::pin(async move {
             let next = self.connections.lock().await.recv().await;
-            next.ok_or_else(|| io::ErrorKind::NotConnected.into())
+            let (read, write, from) = next.ok_or(io::ErrorKind::NotConnected)?;
+            Ok(Incoming {
+                read,
+                write,
+                from,
+                socket: None,
+            })
         })
     }
 
