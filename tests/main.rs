@@ -36,6 +36,7 @@ mod formats;
 mod growth;
 mod history;
 mod https;
+mod ingress;
 mod jobs;
 mod kubernetes;
 mod log_drains;

@@ -91,6 +91,10 @@ pub trait Databases: Send + Sync + 'static {
     fn metrics(&self) -> Vec<crate::Metric>;
 }
 
+/// The service by which a node serves the directories of its replicas over HTTP. A request has a header of the same name, with
+/// the app, the release and the ingress rule, separated by spaces.
+pub const SERVED_FILES: &str = "onward-served-files";
+
 /// The responses that this node's static sites have in memory. They save the ingress a connection to its own process.
 pub trait SiteResponses: Send + Sync + 'static {
     /// `None` if the request has to go to the replica.

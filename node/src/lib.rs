@@ -39,7 +39,9 @@ mod trial;
 mod wal_flush;
 
 pub use agents::{AgentFigures, Agents};
-pub use apps::{AppFigures, AppLoad, AppLoads, Apps, Databases, SiteResponses, WalEnd, add_loads};
+pub use apps::{
+    AppFigures, AppLoad, AppLoads, Apps, Databases, SERVED_FILES, SiteResponses, WalEnd, add_loads,
+};
 pub use backups::{Backup, BackupError, BackupPieces, Backups, Schedule, ScheduleStatus, ScheduledBackup};
 pub use cluster::{Cluster, ClusterStatus, Disk, Member, Role, StoreUsage};
 pub use commands::{

@@ -51,7 +51,7 @@ fn the_packaged_configuration_shows_every_setting_and_its_default() {
              pre_deploy_hook post_deploy_hook",
         ),
         ("git", "credentials_secret ssh_keys known_hosts"),
-        ("ingress", "ports"),
+        ("ingress", "ports maintenance_page error_page"),
     ];
     for (section, names) in skipped {
         for name in names.split(' ') {

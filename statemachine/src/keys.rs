@@ -441,3 +441,5 @@ pub const ADDON_OUTAGES: u8 = 0xd9;
 pub const ADDON_SHARES: u8 = 0xda;
 /// The services that have exited successfully, and are not restarted, by app.
 pub const COMPLETED_SERVICES: u8 = 0xdb;
+/// The allowed addresses and passwords of deleted apps whose data remains, by app.
+pub const RETAINED_RESTRICTIONS: u8 = 0xdc;

@@ -5,6 +5,7 @@ mod apps;
 mod browser;
 mod class;
 mod deploys;
+mod ingress;
 mod large;
 mod members;
 mod modules;

@@ -52,11 +52,13 @@ pub(super) fn read(app: &App, view: &dyn View, name: &Name) -> Result<Addresses,
         host: format!("{name}.{domain}"),
         path: "/".to_owned(),
     });
-    for Route { host, path } in active
-        .routes
-        .iter()
-        .chain(own.iter().filter(|_| active.routes.is_empty()))
-    {
+    let declared = apps::get(view, name)?.map(|row| row.spec);
+    let is_redirected = |route: &&Route| declared.as_ref().is_some_and(|spec| spec.redirects(route));
+    let (redirected, mut routes): (Vec<_>, Vec<_>) = active.routes.iter().partition(is_redirected);
+    if routes.is_empty() {
+        routes.extend(&own);
+    }
+    for Route { host, path } in routes.into_iter().chain(redirected) {
         let (best, https) = urls(app, view, host, path)?;
         addresses.urls.extend(best);
         addresses.https.extend(https);
@@ -96,7 +98,16 @@ pub(crate) fn planned(app: &App, name: &str, declared: Option<&str>) -> [String;
     let name = app.stored_app_or_addon(name);
     let domain = app.dependencies.apps.as_ref().and_then(|node| node.ingress().1);
     app.dependencies.reader.read(|view| {
-        let stored = apps::get(view, &name)?.and_then(|row| Some(row.spec.routes.first()?.host.clone()));
+        let stored = apps::get(view, &name)?.and_then(|row| {
+            Some(
+                row.spec
+                    .routes
+                    .iter()
+                    .find(|it| !row.spec.redirects(it))?
+                    .host
+                    .clone(),
+            )
+        });
         let host = declared
             .map(str::to_owned)
             .or(stored)

@@ -57,11 +57,12 @@ async fn merged(
         if let Some((known, former)) = &dropped
             && !known.contains(&name)
             && !file.contains_key("auth")
+            && !declares_access(file)
             && file.get("protocol").is_some_and(|protocol| protocol == "http")
         {
             let reason = format!(
-                "the new service `{name}` has no sign-in rules, but may replace `{former}`, which has; set `x-onward: {{auth: ...}}` \
-                 on it, or `auth: {{}}` to make it public"
+                "the new service `{name}` has no sign-in rules or restrictions, but may replace `{former}`, which has; set \
+                 `auth` or `ingress` in its `x-onward`, or `auth: {{}}` to make it public"
             );
             return Err(Invalid::new("auth", reason).into());
         }
@@ -98,6 +99,16 @@ async fn merged(
     Ok((group, seen))
 }
 
+/// Whether the ingress rules of a service say who may get in.
+fn declares_access(file: &serde_json::Map<String, Value>) -> bool {
+    let mut rules = file
+        .get("ingress")
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten();
+    rules.any(|(_, rule)| !rule["allow_from"].is_null() || !rule["basic_auth"].is_null())
+}
+
 /// The services that a group has had, and one with sign-in rules that `objects` lack. It may have been renamed, and its data stays
 /// with the group, also after `onward compose down`.
 async fn dropped_with_auth(
@@ -112,7 +123,7 @@ async fn dropped_with_auth(
         let row = apps::get(view, group)?;
         let mut have_rules = apps::deleted_services(view, group)?;
         for Member { app, row: own, .. } in Member::all(view, group)? {
-            let has_rules = !own.spec.auth.is_empty();
+            let has_rules = !own.spec.auth.is_empty() || own.spec.is_restricted();
             if has_rules || row.as_ref().is_some_and(|row| row.spec.lists(&own.spec)) {
                 have_rules.insert(app, has_rules);
             }

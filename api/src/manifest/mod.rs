@@ -88,6 +88,8 @@ pub(crate) struct Manifest {
     places: Vec<(access::Kind, Vec<u8>)>,
     /// The apps that keep their sign-in rules.
     without_auth: BTreeSet<String>,
+    /// The apps that keep their ingress rules.
+    without_ingress: BTreeSet<String>,
 }
 
 impl Manifest {
@@ -116,20 +118,23 @@ impl Manifest {
             wanted: declared.into_iter().map(|(_, wanted)| wanted).collect(),
             places,
             without_auth: BTreeSet::new(),
+            without_ingress: BTreeSet::new(),
         })
     }
 
-    /// As [`Manifest::read`], for a manifest that a person wrote. Only `auth: {}` makes an app public.
+    /// As [`Manifest::read`], for a manifest that a person wrote. Only `auth: {}` and `ingress: {}` make an app public.
     fn read_keeping_auth(objects: Vec<Value>) -> Result<Self, Invalid> {
-        let apps = objects
-            .iter()
-            .filter(|it| it["kind"] == "app" && it["spec"]["auth"].is_null());
-        let without_auth = apps
-            .filter_map(|it| it["name"].as_str())
-            .map(str::to_owned)
-            .collect();
+        let without = |field: &str| {
+            let apps = objects
+                .iter()
+                .filter(|it| it["kind"] == "app" && it["spec"][field].is_null());
+            apps.filter_map(|it| it["name"].as_str())
+                .map(str::to_owned)
+                .collect()
+        };
         Ok(Manifest {
-            without_auth,
+            without_auth: without("auth"),
+            without_ingress: without("ingress"),
             ..Manifest::read(objects)?
         })
     }
@@ -242,6 +247,13 @@ pub(crate) fn draft(
                 );
                 plan.refused = Some(*Problem::from(Invalid::new("ports", reason)).0);
             }
+        }
+        if let Desired::App((name, spec)) = &mut wanted
+            && manifest.without_ingress.contains(&name.0)
+            && let Some(row) = apps::get(view, name)?
+        {
+            spec.ingress = row.spec.ingress;
+            **spec = crate::deployments::apps::ingress::with_redirected_hosts(apps::Spec::clone(spec));
         }
         let compared = wanted.compared(view)?;
         modified = modified.max(compared.modified);

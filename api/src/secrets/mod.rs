@@ -2,6 +2,7 @@
 
 mod convert;
 pub(crate) mod routes;
+mod users;
 
 use crate::convert::{ConvertFrom, shown};
 use crate::server::access::Kind;

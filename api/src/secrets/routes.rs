@@ -1,5 +1,6 @@
 //! `/v1/secrets`, `/v1/sealing-key`.
 
+use super::users;
 use crate::convert::ConvertFrom;
 use crate::server::access::Kind;
 use crate::server::answer::{Answer, Done, page};
@@ -8,8 +9,8 @@ use crate::server::cursor::{List as Cursors, visible};
 use crate::server::endpoints::endpoints;
 use crate::server::params::{List, query};
 use crate::server::problem::{Coded, NO_KEYS, Problem, SECRET_OF_TEAM, SECRET_UNREADABLE};
-use crate::server::request::{BytesOr, Call, Fresh, OptionalParams, Params, Path};
-use crate::wire::secrets::{Revealed, Rotated, Secret, Value};
+use crate::server::request::{BytesOr, Call, Fresh, Json, OptionalParams, Params, Path};
+use crate::wire::secrets::{Password, Revealed, Rotated, Secret, Users, Value};
 use onward_access::{Vault, VaultError};
 use onward_statemachine::secrets::{self, Command, Refusal};
 use onward_statemachine::teams::{self, Object, Owned};
@@ -47,6 +48,18 @@ endpoints! {
 
     /// Delete a secret
     SECRET_REMOVE => remove,
+        Named(Write, Secret), writes, done;
+
+    /// List the users in a secret that is a password file
+    SECRET_USER_LIST => list_users,
+        Named(Read, Secret), answer<Users>;
+
+    /// Add a user to a password file or change the user's password, and create the secret if necessary
+    SECRET_USER_PUT => put_user,
+        Named(Write, Secret), writes, query<Whose>, body<Password>, done;
+
+    /// Remove a user from a password file
+    SECRET_USER_REMOVE => remove_user,
         Named(Write, Secret), writes, done;
 
     /// Rotate the sealing key, re-encrypt all secrets, and return the new recovery key
@@ -191,6 +204,27 @@ async fn put(
     };
     let put = |vault: &Vault, view: &dyn View| Ok((vault.put(view, &name, &value)?, ()));
     propose(&app, call, put).await?.0.answer()
+}
+
+async fn list_users(app: App, Path(name): Path<String>) -> Answer {
+    let users = with_vault(&app, |vault, view| users::list(vault, view, &name)).await??;
+    app.read(Fresh::default(), |_| Ok(users)).await?.answer()
+}
+
+async fn put_user(
+    app: App,
+    Path((name, user)): Path<(String, String)>,
+    call: Call,
+    OptionalParams(Whose { team }): OptionalParams<Whose>,
+    Json(Password { password }): Json<Password>,
+) -> Answer {
+    check_team(&app, &name, team.as_deref()).await?;
+    let hash = users::hash(&user, password).await?;
+    users::set(&app, call, &name, &user, Some(&hash)).await?.answer()
+}
+
+async fn remove_user(app: App, Path((name, user)): Path<(String, String)>, call: Call) -> Answer {
+    users::set(&app, call, &name, &user, None).await?.answer()
 }
 
 async fn reveal(app: App, Path(name): Path<String>, call: Call) -> Answer {

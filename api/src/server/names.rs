@@ -135,6 +135,11 @@ fn resolve_spec(view: &AuthorizedView<'_>, app: &Name, spec: &mut Value) -> Resu
     if let Some(group) = spec.pointer_mut("/service/group") {
         resolve(group, "", Owned::App)?;
     }
+    for name in members(spec, "ingress").filter_map(|rule| rule.get_mut("basic_auth")) {
+        if name != "" {
+            resolve(name, "", Owned::Secret)?;
+        }
+    }
     for name in members(spec, "files").filter_map(|file| file.get_mut("secret")) {
         resolve(name, "", Owned::Secret)?;
     }

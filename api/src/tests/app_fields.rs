@@ -146,6 +146,7 @@ fn changes() -> Vec<(&'static str, &'static str, Value, Value)> {
             routed(),
         ),
         ("auth", "nothing", json!({"/": {"mode": "hard"}}), routed()),
+        ("ingress", "nothing", json!({"/": {"basic_auth": "db"}}), routed()),
         ("push", "nothing", json!({"deploy": true}), none()),
         ("environments", "nothing", json!({"staging": {}}), none()),
         ("previews", "nothing", json!({"limit": 2}), none()),

@@ -262,6 +262,10 @@ const RESERVED: &[(&str, &str)] = &[
     ),
     ("Secrets.HandKeyOver", "`onward restore`"),
     ("Secrets.Put", "an operator, on a route of its own, which seals"),
+    (
+        "Secrets.Update",
+        "an operator, on the routes that edit the users in a secret",
+    ),
     ("Secrets.Read", "the node that opens them"),
     ("Secrets.Reveal", "a client, on a route that returns the value"),
     ("Secrets.Keep", "a server that makes one for all"),

@@ -5,6 +5,7 @@ use crate::permissions::{Permissions, restrict};
 use crate::session::Session;
 use bytes::BytesMut;
 use onward_access::Leaf;
+use onward_access::htpasswd::Htpasswd;
 use onward_agent_protocol::frame::{self, AGENT_BYTES_MAX};
 use onward_agent_protocol::tls::Fingerprint;
 use onward_agent_protocol::{LoginKind, Request, State, Update};
@@ -17,7 +18,7 @@ use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Spec;
 use onward_statemachine::deployments::apps::{Name, Source, pushed_to};
 use onward_statemachine::deployments::data::{self, TaskFiles, WalBatch};
-use onward_statemachine::deployments::instances::Kind;
+use onward_statemachine::deployments::instances::{AppRoutes, Kind};
 use onward_statemachine::files::Digest;
 use onward_statemachine::upgrades::Order;
 use onward_upgrade::{Link as _, ServerLink, digest_of};
@@ -65,6 +66,17 @@ fn strip_specs(assignment: &mut Assignment, strip: fn(&mut Spec)) {
     }
 }
 
+/// An agent of 0.3.0 does not serve the apps whose rules it cannot apply.
+fn without_ingress_rules(
+    routes: &Arc<BTreeMap<Name, Arc<AppRoutes>>>,
+) -> Arc<BTreeMap<Name, Arc<AppRoutes>>> {
+    let mut without = Arc::clone(routes);
+    for (name, app) in routes.iter().filter(|(_, app)| !app.ingress.is_empty()) {
+        Arc::make_mut(&mut without).insert(name.clone(), Arc::new(app.withheld()));
+    }
+    without
+}
+
 impl Calls {
     /// The agent's state; `None` once its key is revoked.
     pub(crate) fn state(&self) -> Option<State> {
@@ -91,7 +103,11 @@ impl Calls {
         Some(State {
             assignment: Arc::new(assignment),
             roles: agent.roles,
-            routes: Arc::clone(routes),
+            routes: if agent.predates_level_13() {
+                without_ingress_rules(routes)
+            } else {
+                Arc::clone(routes)
+            },
             peers: Arc::clone(&directory.peers),
             site: self.acceptor.site.get(),
             upgrade: self.acceptor.upgrade.get().of(self.session.node),
@@ -165,6 +181,7 @@ impl Calls {
                 respond(stream, self.acceptor.routes.wake(app, cause).await).await
             }
             Request::Replicas(app) => respond(stream, Ok(self.acceptor.routes.replicas(&app).await)).await,
+            Request::Passwords { app, secret } => respond(stream, self.passwords(&app, &secret).await).await,
             Request::Report(report) => respond(stream, self.report(report).await).await,
             Request::Secrets { names, reader } => respond(stream, self.secrets(names, &reader).await).await,
             Request::AddonVariables { app, host, reader } => {
@@ -306,6 +323,18 @@ impl Calls {
             }
         }
         values
+    }
+
+    /// An ingress gets only the hashes, so that naming another kind of secret in a rule reveals nothing.
+    async fn passwords(&self, app: &Name, secret: &str) -> Result<Unsealed, CallError> {
+        let directory = self.acceptor.directory();
+        let agent = directory.agents.get(&self.session.node);
+        self.require(
+            agent.is_some_and(|it| it.roles.ingress),
+            format_args!("the passwords of app `{app}`"),
+        )?;
+        let value = self.acceptor.routes.passwords(app, secret).await?;
+        Ok(Unsealed(Htpasswd::parse(&value.0).to_text().into_bytes()))
     }
 
     /// The drains of the site, and those of the teams that have had logs on the agent.

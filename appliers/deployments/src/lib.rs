@@ -164,11 +164,14 @@ impl Deployments {
             cluster: status.cluster_id,
             node: status.node,
             link: control_plane.link(status.node),
-            routes: Arc::new(ReplicaRoutes::new(
-                Arc::clone(&context.cluster),
-                Arc::clone(&reader),
-                Arc::clone(&context.proposer),
-            )),
+            routes: Arc::new(
+                ReplicaRoutes::new(
+                    Arc::clone(&context.cluster),
+                    Arc::clone(&reader),
+                    Arc::clone(&context.proposer),
+                )
+                .with_secrets(context.secrets.clone()),
+            ),
             files: Arc::clone(&files),
             repositories,
             peers: Arc::clone(&network.peers),

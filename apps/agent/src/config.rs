@@ -68,9 +68,12 @@ impl Config {
             mut apps,
             zone,
             disk_reserve_mib,
+            maintenance_page,
+            error_page,
             ..
         } = site;
         apps.disk_reserve_mib = disk_reserve_mib;
+        (ingress.maintenance_page, ingress.error_page) = (maintenance_page, error_page);
         ingress
             .listen
             .set_ip(self.ingress.listen.map_or(address, |listen| listen.ip()));

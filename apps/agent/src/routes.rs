@@ -2,7 +2,7 @@
 
 use crate::connection::Connection;
 use onward_agent_protocol::Request;
-use onward_node::{BoxFuture, CallError, Live};
+use onward_node::{BoxFuture, CallError, Live, Unsealed};
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::routes::{Endpoint, Routes, Routing, SAMPLE_MAX};
 use onward_statemachine::deployments::apps::Name;
@@ -91,6 +91,16 @@ impl Routes for AgentRoutes {
 
     fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>> {
         Box::pin(self.connection.read(Request::Wake { app, cause }))
+    }
+
+    fn passwords<'a>(&'a self, app: &'a Name, secret: &'a str) -> BoxFuture<'a, Result<Unsealed, CallError>> {
+        Box::pin(async move {
+            if *self.connection.is_cut_off.get() {
+                return Err(CallError::transient("no server is reachable"));
+            }
+            let (app, secret) = (app.clone(), secret.to_owned());
+            self.connection.read(Request::Passwords { app, secret }).await
+        })
     }
 
     fn local_instance(&self, app: &Name, release: releases::Number, ordinal: Ordinal) -> Option<Endpoint> {

@@ -58,6 +58,12 @@ pub struct Ingress {
     pub ports: Option<String>,
     /// The domains in which developers may declare routes; any domain if empty. The state machine enforces it.
     pub route_domains: Vec<String>,
+    /// The HTML page for apps in maintenance that have none of their own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub maintenance_page: Option<String>,
+    /// The same for apps that do not respond.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub error_page: Option<String>,
 }
 
 /// The repositories that apps come from.
@@ -215,9 +221,13 @@ pub struct SharedSettings {
     pub zone: String,
     #[serde(default)]
     pub teams: TeamPolicy,
-    /// Not in `apps`, where earlier agents refuse unknown settings.
+    /// This and the following are not in `apps` or `ingress`, where earlier agents refuse unknown settings.
     #[serde(default)]
     pub disk_reserve_mib: Option<u64>,
+    #[serde(default)]
+    pub maintenance_page: Option<String>,
+    #[serde(default)]
+    pub error_page: Option<String>,
 }
 
 impl Config {
@@ -225,6 +235,8 @@ impl Config {
         let mut shared = SharedSettings {
             teams,
             disk_reserve_mib: self.apps.disk_reserve_mib,
+            maintenance_page: self.ingress.maintenance_page.clone(),
+            error_page: self.ingress.error_page.clone(),
             ingress: self.ingress.clone(),
             git: self.git.clone(),
             apps: self.apps.clone(),
@@ -233,6 +245,8 @@ impl Config {
         shared.ingress.listen = Ingress::default().listen;
         shared.ingress.listen_tls = Ingress::default().listen_tls;
         shared.ingress.instance_address = None;
+        shared.ingress.maintenance_page = None;
+        shared.ingress.error_page = None;
         shared.git.credentials_file = None;
         shared.apps.data_dir = None;
         shared.apps.user = None;
@@ -267,6 +281,8 @@ impl Default for Ingress {
             timeout_s: 120,
             ports: None,
             route_domains: Vec::new(),
+            maintenance_page: None,
+            error_page: None,
         }
     }
 }
@@ -499,11 +515,14 @@ impl Config {
     }
 
     pub(crate) fn ingress_settings(&self) -> Settings {
+        let page = |html: &Option<String>| html.clone().filter(|it| !it.trim().is_empty()).map(Into::into);
         Settings {
             domain: Some(self.domain()),
             trusted_proxies: self.ingress.trusted_proxies.clone(),
             timeout: Duration::from_secs(self.ingress.timeout_s),
             connections_max: connections_max(),
+            maintenance_page: page(&self.ingress.maintenance_page),
+            error_page: page(&self.ingress.error_page),
         }
     }
 }

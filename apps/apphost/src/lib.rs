@@ -17,8 +17,8 @@ pub use remote::RemoteRunners;
 
 use config::DriverKind;
 use local_apps::LocalApps;
-use network::{Firewall, NameRedirection, TeamNetwork};
-use onward_node::{Apps, Files, Listener, Live, Members, Tasks};
+use network::{Firewall, NameRedirection, PortFilter, TeamNetwork};
+use onward_node::{Apps, BoxFuture, Files, Listener, Live, Members, Tasks};
 use onward_runner::{Link, LocalIngress, Offline, Runner, Settings, TeamPolicy, instances_directory};
 use onward_runner_builds::Images;
 use onward_runner_drivers::container::{ContainerDriver, Engine};
@@ -35,6 +35,7 @@ use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::routes::Routes;
 use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress};
+use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{NodeId, Revision};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -79,6 +80,7 @@ pub struct AppHost {
     pub remote: RemoteRunners,
     pub team_policy: Live<TeamPolicy>,
     network: Arc<TeamNetwork>,
+    port_filter: Arc<PortFilter>,
     cluster: Uuid,
     directory: PathBuf,
     local: Arc<LocalApps>,
@@ -109,10 +111,18 @@ impl AppHost {
             .available(kind != DriverKind::Docker);
         let sites = SiteDriver::new(instances.clone(), listen, HEADERS_MAX);
         let site_responses = sites.responses();
-        let drivers = Registry::new(
+        let drivers = Arc::new(Registry::new(
             instances,
             vec![Arc::new(processes), Arc::new(containers.clone()), Arc::new(sites)],
-        );
+        ));
+        let permitted = Live::new(config.published_ports());
+        let link = Arc::clone(&dependencies.link);
+        let port_filter = Arc::new(PortFilter::new(
+            link,
+            Arc::clone(&drivers),
+            permitted.clone(),
+            &directory,
+        ));
 
         let users = Users::new(
             config.apps.user.clone(),
@@ -145,9 +155,9 @@ impl AppHost {
             onward_runner::Dependencies {
                 link: Arc::clone(&dependencies.link),
                 settings: settings.clone(),
-                drivers: Arc::new(drivers),
+                drivers,
                 git: Arc::clone(&git),
-                ingress: Arc::new(HostIngress(ingress.clone())),
+                ingress: Arc::new(HostIngress(ingress.clone(), Arc::clone(&port_filter))),
                 images,
                 users: users.clone(),
                 team_policy: team_policy.clone(),
@@ -164,6 +174,7 @@ impl AppHost {
                 kubernetes: None,
             },
         ));
+        ingress.reach().serve_files(runner.served_files());
         let data_usage = onward_runner::DataUsage::new(
             Arc::clone(&dependencies.peers),
             node,
@@ -190,7 +201,7 @@ impl AppHost {
                 cluster,
                 directory: directory.join(onward_runner::HOSTED_RUNNERS),
                 settings: settings.clone(),
-                ingress: Arc::new(HostIngress(ingress.clone())),
+                ingress: Arc::new(HostIngress(ingress.clone(), Arc::clone(&port_filter))),
                 files: dependencies.files,
                 members: dependencies.peers,
             },
@@ -203,7 +214,8 @@ impl AppHost {
                 published: Live::default(),
                 port_errors: Live::default(),
             }),
-            permitted: Live::new(config.published_ports()),
+            permitted,
+            port_filter,
             runner,
             ingress,
             git,
@@ -239,7 +251,8 @@ impl AppHost {
         stop: CancellationToken,
     ) -> impl Future<Output = ()> + Send + use<> {
         let ingress = self.ingress.clone();
-        let directory = self.directory.clone();
+        ingress.distrust_apps(self.network.clone());
+        let (directory, port_filter) = (self.directory.clone(), Arc::clone(&self.port_filter));
         let published = Published {
             permitted: self.permitted.clone(),
             private: self.runner.private_address(),
@@ -268,6 +281,7 @@ impl AppHost {
                     published.run(publishes),
                     Box::pin(network.run(isolates)),
                     Box::pin(names.run(&directory)),
+                    Box::pin(port_filter.run()),
                 )
             };
             tokio::join!(
@@ -278,7 +292,7 @@ impl AppHost {
     }
 }
 
-struct HostIngress(Ingress);
+struct HostIngress(Ingress, Arc<PortFilter>);
 
 impl LocalIngress for HostIngress {
     fn domain(&self) -> Option<String> {
@@ -287,6 +301,10 @@ impl LocalIngress for HostIngress {
 
     fn has_drained(&self, id: &InstanceId, revision: Revision) -> bool {
         self.0.revision() >= revision && self.0.in_flight(&id.app, id.ordinal) == 0
+    }
+
+    fn filter_udp<'a>(&'a self, app: &'a Name, ports: Vec<u16>) -> BoxFuture<'a, Result<(), String>> {
+        Box::pin(self.1.add_udp(app, ports))
     }
 }
 

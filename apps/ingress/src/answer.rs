@@ -1,5 +1,6 @@
 //! The answer of an instance on its way to the client. It counts as a request under way until its last byte.
 
+use crate::compress::Gzip;
 use crate::headers;
 use crate::link::Link;
 use crate::respond::Refusal;
@@ -43,6 +44,7 @@ pub(crate) fn relay(
     mut response: Response<Incoming>,
     client_upgrade: Option<OnUpgrade>,
     mut exchange: Exchange,
+    gzip: Option<Box<Gzip>>,
 ) -> Result<Response<Body>, Refusal> {
     if response.status() == StatusCode::SWITCHING_PROTOCOLS {
         let Some(client) = client_upgrade else {
@@ -61,6 +63,7 @@ pub(crate) fn relay(
         Body::Right(Relayed {
             body,
             exchange: Some(exchange),
+            gzip,
         })
     }))
 }
@@ -91,6 +94,7 @@ async fn tunnel(client: OnUpgrade, instance: OnUpgrade, mut exchange: Exchange) 
 pub(crate) struct Relayed {
     body: Incoming,
     exchange: Option<Exchange>,
+    gzip: Option<Box<Gzip>>,
 }
 
 impl hyper::body::Body for Relayed {
@@ -111,14 +115,23 @@ impl hyper::body::Body for Relayed {
         if let Poll::Ready(None | Some(Err(_))) = polled {
             self.exchange = None;
         }
-        polled
+        let Some(gzip) = &mut self.gzip else { return polled };
+        let compressed = match std::task::ready!(polled).transpose()?.map(Frame::into_data) {
+            Some(Ok(chunk)) => Some(gzip.push(&chunk)),
+            // Trailers that the response has not announced are dropped.
+            Some(Err(_)) | None => self.gzip.take().map(|gzip| gzip.finish()),
+        };
+        Poll::Ready(compressed.map(|bytes| Ok(Frame::data(bytes))))
     }
 
     fn is_end_stream(&self) -> bool {
-        self.body.is_end_stream()
+        self.gzip.is_none() && self.body.is_end_stream()
     }
 
     fn size_hint(&self) -> SizeHint {
-        self.body.size_hint()
+        match self.gzip {
+            Some(_) => SizeHint::default(),
+            None => self.body.size_hint(),
+        }
     }
 }

@@ -18,7 +18,7 @@ use onward_node::{BoxFuture, Listener, Task};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,6 +63,10 @@ pub(crate) struct Client {
     pub(crate) address: IpAddr,
     pub(crate) is_encrypted: bool,
     pub(crate) hints: Hints,
+    /// The local and the remote address, if the client has the address of a trusted proxy.
+    pub(crate) ends: Option<(SocketAddr, SocketAddr)>,
+    /// Whether such a client is an app, once that was needed.
+    pub(crate) is_app: OnceLock<bool>,
 }
 
 /// What connections share: how many there may be, and the threads that serve them.
@@ -193,9 +197,11 @@ impl Ingress {
             // A dual-stack socket shows IPv4 clients as `::ffff:192.0.2.1`.
             let address = peer.ip().to_canonical();
             let share = shares.take(address);
-            if share.is_none() && !self.shared.settings.get().trusted_proxies.contain(address) {
+            let is_trusted = self.shared.settings.get().trusted_proxies.contain(address);
+            if share.is_none() && !is_trusted {
                 continue;
             }
+            let local = is_trusted.then(|| stream.local_addr().ok()).flatten();
             if let Err(error) = prepare(&stream, self.shared.settings.get().timeout) {
                 tracing::debug!(%peer, %error, "cannot set socket options on a client connection; using kernel defaults");
             }
@@ -205,6 +211,8 @@ impl Ingress {
                 address,
                 is_encrypted,
                 hints: Hints::default(),
+                ends: local.map(|local| (local, peer)),
+                is_app: OnceLock::new(),
             };
             threads.spawn_pinned(move || async move {
                 if let Ok(stream) = stream.and_then(TcpStream::from_std) {

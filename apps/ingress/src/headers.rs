@@ -6,9 +6,10 @@
 use http::header::{self, HeaderName};
 use http::uri::{Authority, PathAndQuery};
 use http::{HeaderMap, HeaderValue, Method, Request, Uri, Version};
+use onward_access::Networks;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 
 /// The name of an ingress in `Via`.
 const PSEUDONYM: &str = "onward";
@@ -85,7 +86,7 @@ pub(crate) fn is_coded(headers: &HeaderMap) -> bool {
 }
 
 /// The values of a header that is a list, whatever number of lines it has.
-fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> + use<'a> {
+pub(crate) fn list<'a>(headers: &'a HeaderMap, name: &HeaderName) -> impl Iterator<Item = &'a str> + use<'a> {
     let lines = headers.get_all(name).iter().filter_map(|line| line.to_str().ok());
     lines.flat_map(|line| line.split(',')).map(str::trim)
 }
@@ -193,6 +194,32 @@ pub(crate) fn is_grpc(headers: &HeaderMap) -> bool {
 /// Whether a request has come through a proxy.
 pub(crate) fn is_forwarded(headers: &HeaderMap) -> bool {
     headers.contains_key(FORWARDED_FOR) || headers.contains_key(header::FORWARDED)
+}
+
+/// What trusted proxies say about the client of a request.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Forwarded {
+    No,
+    For(IpAddr),
+    Unreadable,
+}
+
+/// The last address in `X-Forwarded-For` that is not a trusted proxy. Each proxy appends its client, so whatever comes before that
+/// address may be forged. It reads bytes, because a client could make a proxy's line invalid as text.
+pub(crate) fn forwarded_for(headers: &HeaderMap, proxies: &Networks) -> Forwarded {
+    let lines = headers.get_all(FORWARDED_FOR).into_iter().rev();
+    let mut client = Forwarded::No;
+    for hop in lines.flat_map(|line| line.as_bytes().rsplit(|byte| *byte == b',')) {
+        let hop = str::from_utf8(hop).unwrap_or_default().trim();
+        let Ok(address) = hop.parse().or_else(|_| hop.parse().map(|it: SocketAddr| it.ip())) else {
+            return Forwarded::Unreadable;
+        };
+        client = Forwarded::For(IpAddr::to_canonical(&address));
+        if !proxies.contain(address) {
+            break;
+        }
+    }
+    client
 }
 
 /// The client of a prepared request: the one that a trusted proxy has seen, or the one that this ingress sees.

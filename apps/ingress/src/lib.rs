@@ -18,18 +18,21 @@
 mod answer;
 mod attempt;
 mod clients;
+mod compress;
 pub mod databases;
 mod headers;
 mod hints;
 mod https;
 mod link;
 pub mod load;
+mod paths;
 mod proxy;
 pub mod published;
 mod rates;
 pub mod reach;
 mod respond;
 pub mod routes;
+mod rules;
 mod shares;
 mod sign_in;
 mod table;
@@ -39,6 +42,7 @@ mod upstream;
 mod wire;
 
 use crate::reach::Reach;
+use bytes::Bytes;
 pub use clients::{Drain, notice_loss};
 pub use https::Certificates;
 use ipnet::Ipv4Net;
@@ -85,6 +89,8 @@ struct Shared {
     settings: Live<Settings>,
     traffic: Traffic,
     rates: rates::Rates,
+    passwords: rules::Passwords,
+    callers: OnceLock<Arc<dyn published::Callers>>,
     https: OnceLock<https::Https>,
     /// `None` if the site has no single sign-on.
     verifier: Live<Option<sign_in::Verifier>>,
@@ -103,6 +109,9 @@ pub struct Settings {
     pub timeout: Duration,
     /// The most client connections at once. Each may need a second connection, to an instance.
     pub connections_max: usize,
+    /// The HTML pages of apps that have none of their own.
+    pub maintenance_page: Option<Bytes>,
+    pub error_page: Option<Bytes>,
 }
 
 impl Default for Settings {
@@ -112,6 +121,8 @@ impl Default for Settings {
             trusted_proxies: loopback(),
             timeout: Duration::from_secs(120),
             connections_max: REQUESTS_MAX,
+            maintenance_page: None,
+            error_page: None,
         }
     }
 }
@@ -134,6 +145,8 @@ impl Ingress {
             settings: Live::new(settings),
             traffic: Traffic::default(),
             rates: rates::Rates::default(),
+            passwords: rules::Passwords::default(),
+            callers: OnceLock::new(),
             https: OnceLock::new(),
             verifier: Live::default(),
             draining: CancellationToken::new(),
@@ -148,6 +161,11 @@ impl Ingress {
         let mut retired = self.retired();
         self.shared.settings.set(settings);
         self.swap(&mut retired, &self.shared.routes.routing());
+    }
+
+    /// Keeps the apps on this machine from passing as trusted proxies.
+    pub fn distrust_apps(&self, callers: Arc<dyn published::Callers>) {
+        let _ = self.shared.callers.set(callers);
     }
 
     /// The domain below which every app is reachable by its name.
@@ -196,11 +214,12 @@ impl Ingress {
 
     /// Updates the table to a routing.
     fn swap(&self, retired: &mut Vec<Arc<Upstream>>, routing: &Routing) {
-        let (domain, meter) = (self.domain(), &self.shared.reach.meter);
-        self.shared
-            .table
-            .send_modify(|table| retired.extend(Arc::make_mut(table).update(routing, domain, meter)));
+        let (domain, reach) = (self.domain(), &self.shared.reach);
+        self.shared.table.send_modify(|table| {
+            retired.extend(Arc::make_mut(table).update(routing, domain, (reach.node(), &reach.meter)))
+        });
         let table = Arc::clone(&self.shared.table.borrow());
+        self.shared.passwords.retain(|app| routing.apps.contains_key(app));
         retired.retain(|upstream| {
             upstream.retire();
             if table.awaits(upstream.app()) {

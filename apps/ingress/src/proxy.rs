@@ -3,20 +3,24 @@
 use crate::answer::{Body, Exchange, relay};
 use crate::attempt::{Answer, Attempt, Failed, too_large};
 use crate::clients::Client;
-use crate::headers::{self, Sender};
+use crate::compress::{self, Gzip};
+use crate::headers::{self, Forwarded, Sender};
 use crate::hints::Hints;
 use crate::https::CHALLENGES;
 use crate::load::{Busy, Gauge};
-use crate::respond::{Refusal, allowed, asleep, problem};
+use crate::respond::{Reader, Refusal, allowed, asleep};
+use crate::rules::{Matched, Origin, RequestRules};
 use crate::sign_in::{self, Cookies};
 use crate::table::{Options, RouteMatch};
 use crate::traffic::Visit;
 use crate::upload::Upload;
-use crate::upstream::InFlight;
+use crate::upstream::{InFlight, Upstream};
 use crate::{Ingress, REQUESTS_MAX};
-use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Version, header};
+use bytes::Bytes;
+use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, Uri, Version, header};
 use hyper::body::{Body as _, Incoming};
 use hyper::upgrade::OnUpgrade;
+use onward_node::SERVED_FILES;
 use onward_statemachine::deployments::apps::Name;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -36,15 +40,57 @@ const CAUSE_PATH_BYTES_MAX: usize = 80;
 
 /// What became of a request that has a route.
 enum Outcome {
-    Answered(Answer, InFlight, Option<Busy>),
+    Answered(Answer, InFlight, Option<Busy>, Option<Box<Gzip>>),
     /// The ingress responds itself.
     Local(Response<Body>),
+}
+
+/// The app that a request was for.
+#[derive(Default)]
+struct Routed {
+    app: Option<Name>,
+    error_page: Option<Bytes>,
+}
+
+/// The path by which a request is routed. `OPTIONS *` is about the server as a whole: that of the host's root.
+fn routed_path(uri: &Uri) -> &str {
+    Some(uri.path()).filter(|path| *path != "*").unwrap_or("/")
+}
+
+/// Applies `serve` and `strip_prefix` to a request. Returns whether it is for a file.
+fn rewrite(
+    place: &RequestRules<'_>,
+    upstream: &Upstream,
+    request: &mut Request<Upload>,
+) -> Result<bool, Refusal> {
+    let served = place.served();
+    let (name, value, path) = match (served, place.stripped()) {
+        (Some((rule, path)), _) => {
+            let value = format!("{} {} {rule}", upstream.app(), upstream.active.release);
+            (SERVED_FILES, value, path)
+        }
+        (None, Some((prefix, path))) => ("x-forwarded-prefix", prefix.to_owned(), path),
+        (None, None) => return Ok(false),
+    };
+    let query = request
+        .uri()
+        .query()
+        .map(|query| format!("?{query}"))
+        .unwrap_or_default();
+    let uri = format!("{}{query}", if path.is_empty() { "/" } else { path }).parse();
+    let (Ok(uri), Ok(value)) = (uri, HeaderValue::try_from(value)) else {
+        return Err((StatusCode::BAD_REQUEST, "invalid path".to_owned()));
+    };
+    *request.uri_mut() = uri;
+    request.headers_mut().insert(name, value);
+    Ok(served.is_some())
 }
 
 impl Ingress {
     /// Answers one request.
     pub(crate) async fn handle(&self, client: &Client, mut request: Request<Incoming>) -> Response<Body> {
-        let [accepts, host] = [header::ACCEPT, header::HOST].map(|name| request.headers().get(name).cloned());
+        let host = request.headers().get(header::HOST).cloned();
+        let reader = Reader::of(request.headers(), client.address);
         let client_upgrade = headers::wants_upgrade(&request).then(|| hyper::upgrade::on(&mut request));
         let asks_first = request.headers().contains_key(header::EXPECT);
         // Many proxies take a hint for the answer.
@@ -55,15 +101,24 @@ impl Ingress {
         // Room for the headers about the client, so that the map grows once.
         request.headers_mut().reserve(4);
         let (version, method, target) = (request.version(), request.method().clone(), request.uri().clone());
-        let (began, mut app) = (Instant::now(), None);
+        let (began, mut routed) = (Instant::now(), Routed::default());
         let mut response = match self
-            .pass_on((client, hints), request, client_upgrade, &mut app)
+            .pass_on((client, reader, hints), request, client_upgrade, &mut routed)
             .await
         {
             Ok(response) => response,
-            Err((status, detail)) => problem(status, accepts.as_ref(), &detail),
+            Err((status, detail)) => {
+                let page = routed
+                    .error_page
+                    .or_else(|| self.shared.settings.get().error_page.clone());
+                reader.problem(
+                    status,
+                    &detail,
+                    page.filter(|_| matches!(status.as_u16(), 502..=504)),
+                )
+            }
         };
-        if let Some(app) = app {
+        if let Some(app) = routed.app {
             let host = host.as_ref().and_then(|host| host.to_str().ok());
             let served = Visit {
                 client: client.address,
@@ -84,13 +139,13 @@ impl Ingress {
         response
     }
 
-    /// Sends a request on, and brings back the answer. `app` becomes the one that it was for.
+    /// Sends a request on, and brings back the answer.
     async fn pass_on(
         &self,
-        (client, hints): (&Client, Option<&Hints>),
+        (client, reader, hints): (&Client, Reader, Option<&Hints>),
         request: Request<Upload>,
         client_upgrade: Option<OnUpgrade>,
-        app: &mut Option<Name>,
+        routed: &mut Routed,
     ) -> Result<Response<Body>, Refusal> {
         let slot = Arc::clone(&self.shared.slots).try_acquire_owned().map_err(|_| {
             let detail = format!("too many concurrent requests on this ingress (maximum {REQUESTS_MAX})");
@@ -129,10 +184,20 @@ impl Ingress {
         {
             return Ok(answer);
         }
+        let settings = self.shared.settings.get();
         let sender = Sender {
             address: client.address,
-            trusted: self.shared.settings.get().trusted_proxies.contain(client.address),
+            trusted: settings.trusted_proxies.contain(client.address),
             is_encrypted: client.is_encrypted,
+        };
+        let origin = Origin {
+            client,
+            reader,
+            forwarded: if sender.trusted {
+                headers::forwarded_for(request.headers(), &settings.trusted_proxies)
+            } else {
+                Forwarded::No
+            },
         };
         let (mut parts, body) = request.into_parts();
         headers::prepare(&mut parts, sender, &authority, client_upgrade.is_some());
@@ -149,9 +214,12 @@ impl Ingress {
         {
             return Ok(response);
         }
-        match self.send(&host, request, &cookies, hints, app).await? {
+        match self
+            .send((&host, &origin), request, &cookies, hints, routed)
+            .await?
+        {
             Outcome::Local(response) => Ok(response),
-            Outcome::Answered((response, link), counted, busy) => relay(
+            Outcome::Answered((response, link), counted, busy, gzip) => relay(
                 response,
                 client_upgrade,
                 Exchange {
@@ -160,19 +228,22 @@ impl Ingress {
                     _slot: slot,
                     _busy: busy,
                 },
+                gzip,
             ),
         }
     }
 
     /// The route of a request from the table; if that has no instance, from the replica, which may be a moment ahead.
-    fn find(&self, host: &str, request: &Request<Upload>) -> RouteMatch {
-        // `OPTIONS *` is about the server as a whole: that of the host's root.
-        let path = Some(request.uri().path())
-            .filter(|path| *path != "*")
-            .unwrap_or("/");
-        let find = || self.shared.table.borrow().find(host, path, request.headers());
+    fn find(&self, host: &str, request: &Request<Upload>) -> (RouteMatch, Option<Matched>) {
+        let path = routed_path(request.uri());
+        let find = || {
+            let table = self.shared.table.borrow();
+            let found = table.find(host, path, request.headers());
+            let rules = found.app().and_then(|app| table.rules(app, host, path));
+            (found, rules)
+        };
         match find() {
-            found @ RouteMatch::Upstream(..) => found,
+            found @ (RouteMatch::Upstream(..), _) => found,
             _ => {
                 self.refresh();
                 find()
@@ -226,11 +297,11 @@ impl Ingress {
     /// Sends a request to the instance that the table has for it.
     async fn send(
         &self,
-        host: &str,
+        (host, origin): (&str, &Origin<'_>),
         mut request: Request<Upload>,
         cookies: &Cookies,
         hints: Option<&Hints>,
-        app: &mut Option<Name>,
+        routed: &mut Routed,
     ) -> Result<Outcome, Refusal> {
         let mut began = Instant::now();
         let upload = request.body().progress();
@@ -238,9 +309,30 @@ impl Ingress {
         let mut is_retry = false;
         let mut busy = None;
         let mut _released = None;
+        // The head of the request before ingress rules changed it. Each attempt is routed and checked anew.
+        let mut original: Option<(Uri, HeaderMap)> = None;
         loop {
-            let found = self.find(host, &request);
-            *app = found.app().cloned();
+            if let Some(head) = original.take() {
+                (*request.uri_mut(), *request.headers_mut()) = head;
+            }
+            let (found, matched) = self.find(host, &request);
+            original = matched
+                .as_ref()
+                .map(|_| (request.uri().clone(), request.headers().clone()));
+            let place = matched.as_ref().zip(original.as_ref());
+            let place = place.map(|(matched, (uri, _))| matched.at(host, routed_path(uri)));
+            routed.app = found.app().cloned();
+            routed.error_page = place.as_ref().and_then(RequestRules::error_page);
+            // These hold even while the app is stopped.
+            if let Some(place) = &place {
+                self.check_address(place, origin)?;
+                if let Some(response) = place.redirect(request.uri(), request.headers()) {
+                    return Ok(Outcome::Local(response));
+                }
+                if let Some(response) = self.maintenance(place, origin)? {
+                    return Ok(Outcome::Local(response));
+                }
+            }
             let (name, upstream, options) = match &found {
                 RouteMatch::Upstream(upstream, options) => (upstream.app(), Some(upstream), options),
                 RouteMatch::Dormant(app, options) => (app, None, options),
@@ -274,6 +366,12 @@ impl Ingress {
             if !std::mem::replace(&mut is_admitted, true) {
                 self.admit(name, options, &mut request)?;
             }
+            if let Some(place) = &place
+                && let Some(response) =
+                    Box::pin(self.check_password((name, place), origin, request.headers_mut())).await?
+            {
+                return Ok(Outcome::Local(response));
+            }
             // A retry may find another app at this route, so every attempt is checked.
             if let Some(rules) = &options.auth
                 && let Some(response) = self.authenticate((name, rules), host, &mut request, cookies)?
@@ -299,6 +397,12 @@ impl Ingress {
                 began = Instant::now();
                 continue;
             };
+            let is_file = place
+                .as_ref()
+                .map_or(Ok(false), |place| rewrite(place, upstream, &mut request))?;
+            let upstream = if is_file { upstream.files() } else { upstream };
+            let compresses = place.as_ref().is_some_and(RequestRules::compresses);
+            let accepts_gzip = compresses && compress::is_accepted(request.method(), request.headers());
             let (counted, (_, copy, _)) = (upstream.enter(), upstream.key());
             let is_new = options.is_sticky && headers::earlier_copy(request.headers(), name) != Some(*copy);
             let add_route_headers = |headers: &mut HeaderMap| {
@@ -310,6 +414,9 @@ impl Ingress {
                     hsts_s.map(|seconds| HeaderValue::try_from(format!("max-age={seconds}")))
                 {
                     headers.entry(header::STRICT_TRANSPORT_SECURITY).or_insert(value);
+                }
+                if let Some(place) = &place {
+                    place.change_headers(headers);
                 }
             };
             if let Some(mut response) = self.shared.reach.site_response(name, &upstream.active, &request) {
@@ -338,14 +445,17 @@ impl Ingress {
             let is_http2 = options
                 .http2
                 .unwrap_or_else(|| headers::is_grpc(request.headers()));
-            let answer = match is_http2 && !request.headers().contains_key(header::UPGRADE) {
+            let answer = match is_http2 && !is_file && !request.headers().contains_key(header::UPGRADE) {
                 true => Box::pin(attempt.by_http2(request)).await,
                 false => attempt.by_http1(request).await,
             };
             match answer {
                 Ok(mut answer) => {
                     add_route_headers(answer.0.headers_mut());
-                    return Ok(Outcome::Answered(answer, counted, busy));
+                    let gzip = compresses
+                        .then(|| Gzip::start(&mut answer.0, accepts_gzip))
+                        .flatten();
+                    return Ok(Outcome::Answered(answer, counted, busy, gzip));
                 }
                 Err(Failed::Answered(refusal)) => return Err(refusal),
                 Err(Failed::NotConnected(unsent, error)) => {

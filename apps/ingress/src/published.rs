@@ -44,6 +44,9 @@ pub struct Permitted {
 /// Decides who may connect to private ports.
 pub trait Callers: Send + Sync {
     fn admits(&self, app: &Name, local: SocketAddr, client: SocketAddr) -> bool;
+
+    /// Whether the client of a connection may be an app on this machine, on a site that has several teams.
+    fn may_be_app(&self, local: SocketAddr, client: SocketAddr) -> bool;
 }
 
 /// The ports of this node.
@@ -72,6 +75,8 @@ struct Target {
     port: Option<u16>,
     /// Who may connect to a private port.
     clients: Option<Ipv4Net>,
+    /// Who may connect to a published port; `None` for everybody.
+    allow_from: Option<Vec<IpNet>>,
     /// Of a port that is published on all addresses: another app's private port with the same number, by local address. It cannot
     /// have a socket of its own.
     private: BTreeMap<IpAddr, Target>,
@@ -85,7 +90,9 @@ impl Target {
         let is_allowed = target
             .clients
             .is_none_or(|clients| IpNet::from(clients).contains(&client.to_canonical()));
-        is_allowed.then_some(target)
+        let mut networks = target.allow_from.iter().flatten();
+        let is_listed = target.allow_from.is_none() || networks.any(|it| it.contains(&client.to_canonical()));
+        (is_allowed && is_listed).then_some(target)
     }
 }
 
@@ -246,6 +253,7 @@ fn published(
         Exposure {
             published,
             publish_at,
+            allow_from,
             ..
         },
     ) in declared.iter().filter(|(_, it)| !it.published.is_empty())
@@ -269,6 +277,7 @@ fn published(
                         app: app.clone(),
                         port,
                         clients: None,
+                        allow_from: allow_from.clone(),
                         private: BTreeMap::new(),
                     },
                 );
@@ -312,11 +321,12 @@ fn add_private(
                     app: app.clone(),
                     port: None,
                     clients: Some(network),
+                    allow_from: None,
                     private: BTreeMap::new(),
                 };
                 match wanted.get_mut(&wildcard.unwrap_or(address)) {
-                    Some(published) if published.app == *app => {}
-                    Some(published) if wildcard.is_some() => {
+                    Some(published) if published.app == *app && published.allow_from.is_none() => {}
+                    Some(published) if wildcard.is_some() || published.app == *app => {
                         drop(published.private.insert(address.ip(), target));
                     }
                     _ => drop(wanted.insert(address, target)),

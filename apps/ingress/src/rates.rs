@@ -30,14 +30,18 @@ struct Clients {
     swept_at: Option<Instant>,
 }
 
+/// The address under which a client's requests are counted. A machine has a whole /64 to choose from.
+pub(crate) fn subscriber(client: IpAddr) -> IpAddr {
+    match client {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        IpAddr::V4(_) => client,
+    }
+}
+
 impl Rates {
     /// Counts a request, unless it is one too many.
     pub(crate) fn admit(&self, app: &Name, rate: Rate, client: IpAddr) -> bool {
-        // A machine has a whole /64 to choose from.
-        let client = match client {
-            IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-            IpAddr::V4(_) => client,
-        };
+        let client = subscriber(client);
         let (mut clients, now) = (
             self.0.lock().unwrap_or_else(PoisonError::into_inner),
             Instant::now(),

@@ -11,7 +11,7 @@ use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
 use bytes::Bytes;
 use http::{Request, Response};
-use onward_node::{Members, SiteResponses, Stream};
+use onward_node::{Members, SERVED_FILES, Serve, SiteResponses, Stream};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::addons::replication::{Port, Via, is_port_name};
 use onward_statemachine::deployments::apps::Name;
@@ -20,7 +20,7 @@ use onward_statemachine::deployments::releases;
 use std::collections::HashMap;
 use std::io::{self, ErrorKind};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
@@ -35,6 +35,7 @@ const LINE_BYTES_MAX: u64 = 128;
 /// Earlier releases ignore white space at the end of the line.
 const AS_PRIMARY: &str = "\t\n";
 const CONNECTED: u8 = 1;
+const PIPE_BYTES: usize = 64 << 10;
 /// How long a connection waits for any instance to accept it, and between two tries.
 const RETRY: Duration = Duration::from_secs(5);
 const PAUSE: Duration = Duration::from_millis(100);
@@ -49,6 +50,8 @@ pub struct Reach {
     sessions: Arc<Sessions>,
     leases: Arc<Leases>,
     sites: Option<Arc<dyn SiteResponses>>,
+    /// Serves the directories of this node's instances over HTTP.
+    files: Arc<OnceLock<Serve>>,
     pub meter: Arc<Meter>,
 }
 
@@ -134,6 +137,7 @@ impl Reach {
             sessions: Arc::default(),
             leases,
             sites: None,
+            files: Arc::default(),
             meter: Arc::default(),
         }
     }
@@ -144,6 +148,21 @@ impl Reach {
             sites: Some(sites),
             ..self
         }
+    }
+
+    /// Offers the directories of this node's instances to its own ingress, and to those of the other nodes.
+    pub fn serve_files(&self, serve: Serve) {
+        self.members.serve(SERVED_FILES, Arc::clone(&serve));
+        let _ = self.files.set(serve);
+    }
+
+    pub(crate) async fn connect_to_files(&self, node: NodeId) -> io::Result<Stream> {
+        let Some(serve) = self.files.get().filter(|_| node == self.node) else {
+            return within(2 * CONNECT, self.members.connect(node, SERVED_FILES)).await;
+        };
+        let (client, server) = tokio::io::duplex(PIPE_BYTES);
+        tokio::spawn(serve(Box::new(server)));
+        Ok(Box::new(client))
     }
 
     /// The response of a static site on this node, if it is in memory.
@@ -235,6 +254,7 @@ impl Reach {
             let mut copies = self.routes.replicas(app).await;
             let first = TURN.fetch_add(1, Ordering::Relaxed) % copies.len().max(1);
             copies.rotate_left(first);
+            self.prefer_local(app, &mut copies);
             let mut failure = io::Error::other("no replica is available");
             for active in &copies {
                 let member = Via::of(active);
@@ -262,6 +282,18 @@ impl Reach {
                 return Err(failure);
             }
             tokio::time::sleep(PAUSE).await;
+        }
+    }
+
+    /// Moves a replica of this node to the front, if it has no more connections than any other.
+    fn prefer_local(&self, app: &Name, replicas: &mut [Active]) {
+        let load = |replica: &Active| self.under_way(app, replica.ordinal);
+        let least = replicas.iter().map(load).min();
+        if let Some(local) = replicas
+            .iter()
+            .position(|it| it.node == self.node && Some(load(it)) == least)
+        {
+            replicas[..=local].rotate_right(1);
         }
     }
 

@@ -1,13 +1,15 @@
 //! The source of an ingress's routes. A server reads them from its replica, and an agent receives them from a server.
 
 use crate::POLL_INTERVAL;
-use onward_node::{BoxFuture, CallError, Cluster, Proposal, Proposer, Reader, differences};
+use onward_node::{
+    BoxFuture, CallError, Cluster, Proposal, Proposer, Reader, Secrets, Unsealed, differences,
+};
 use onward_statemachine::deployments::addons::replication::{self, Port};
 use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::changes::Cursor;
 use onward_statemachine::deployments::instances::{self, Active, AppRoutes, Exposure, Ordinal};
 use onward_statemachine::deployments::{self, releases};
-use onward_statemachine::{Actor, Command, Fault, NodeId, Revision, View, system};
+use onward_statemachine::{Actor, Command, Fault, NodeId, Revision, View, system, teams};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -40,6 +42,15 @@ pub trait Routes: Send + Sync + 'static {
 
     /// Asks the cluster to start an app that sleeps.
     fn wake(&self, app: Name, cause: String) -> BoxFuture<'_, Result<(), CallError>>;
+
+    /// The value of a secret that an ingress rule of the app names in `basic_auth`.
+    fn passwords<'a>(
+        &'a self,
+        _app: &'a Name,
+        _secret: &'a str,
+    ) -> BoxFuture<'a, Result<Unsealed, CallError>> {
+        Box::pin(async { Err(CallError::permanent("this node has no access to secrets")) })
+    }
 }
 
 /// The routes of all apps. The entry of an app that has not changed keeps its address, so that changes are cheap to find.
@@ -145,6 +156,7 @@ pub struct ReplicaRoutes {
     reader: Arc<dyn Reader>,
     proposer: Arc<dyn Proposer>,
     cluster: Arc<dyn Cluster>,
+    secrets: Option<Arc<dyn Secrets>>,
     latest: Mutex<(Routing, Cursor)>,
     turn: AtomicUsize,
 }
@@ -156,9 +168,15 @@ impl ReplicaRoutes {
             cluster,
             reader,
             proposer,
+            secrets: None,
             latest: Mutex::default(),
             turn: 0.into(),
         }
+    }
+
+    #[must_use]
+    pub fn with_secrets(self, secrets: Option<Arc<dyn Secrets>>) -> Self {
+        ReplicaRoutes { secrets, ..self }
     }
 }
 
@@ -221,6 +239,29 @@ impl Routes for ReplicaRoutes {
                 .propose(Proposal::new(actor, command), WAKE_DEADLINE_MS)
                 .await?;
             Ok(())
+        })
+    }
+
+    fn passwords<'a>(&'a self, app: &'a Name, secret: &'a str) -> BoxFuture<'a, Result<Unsealed, CallError>> {
+        Box::pin(async move {
+            let routing = self.routing();
+            let mut rules = routing
+                .apps
+                .get(app)
+                .into_iter()
+                .flat_map(|it| it.ingress.values());
+            if !rules.any(|rule| rule.password_secret() == Some(secret)) {
+                return Err(CallError::permanent("the app no longer uses this secret"));
+            }
+            if let Some(team) = self.reader.read(|view| teams::withholder(view, app, secret)) {
+                return Err(CallError::permanent(format!(
+                    "secret `{secret}` belongs to team `{team}`"
+                )));
+            }
+            let secrets = self.secrets.as_ref();
+            secrets
+                .ok_or_else(|| CallError::permanent("this server has no sealing key"))?
+                .own(secret)
         })
     }
 }

@@ -2,15 +2,17 @@
 
 use crate::headers;
 use crate::load::{Gauge, Meter};
+use crate::paths::covers;
 use crate::rates::Rate;
 use crate::routes::Routing;
+use crate::rules::{AppRules, Matched};
 use crate::sign_in::Rules;
 use crate::upstream::Upstream;
 use http::{HeaderMap, header};
 use onward_node::differences;
-use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::{HttpsOptions, Name, Protocol, Route, RouteOptions};
 use onward_statemachine::deployments::instances::{Active, AppRoutes, Availability, Ordinal};
+use onward_statemachine::{NodeId, Revision};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::num::NonZeroU32;
 use std::sync::Arc;
@@ -55,6 +57,7 @@ pub(crate) struct Entry {
     /// The narrowest first.
     options: Vec<(Route, RouteOptions)>,
     auth: Option<Arc<Rules>>,
+    rules: Option<Arc<AppRules>>,
     gauge: Option<Arc<Gauge>>,
 }
 
@@ -105,7 +108,12 @@ impl RouteMatch {
 
 impl Entry {
     /// Takes over from `old` the upstreams that stay.
-    fn new(app: &Name, routes: &Arc<AppRoutes>, old: Option<&Arc<Entry>>, meter: &Meter) -> Self {
+    fn new(
+        app: &Name,
+        routes: &Arc<AppRoutes>,
+        old: Option<&Arc<Entry>>,
+        (node, meter): (NodeId, &Meter),
+    ) -> Self {
         let known = old.into_iter().flat_map(|old| &old.upstreams);
         let known: HashMap<_, _> = known
             .map(|upstream| ((upstream.key().1, upstream.key().2), upstream))
@@ -116,7 +124,7 @@ impl Entry {
             .filter(|active| active.protocol == Protocol::Http);
         let upstreams = replicas.map(|active| match known.get(&(active.ordinal, active.since)) {
             Some(&upstream) => Arc::clone(upstream),
-            None => Arc::new(Upstream::new(app, active)),
+            None => Arc::new(Upstream::new(app, active, active.node == node)),
         });
         let mut options = Vec::from_iter(routes.options.clone());
         options.sort_by_key(|(route, _)| std::cmp::Reverse((route.path.len(), route.host.len())));
@@ -124,6 +132,7 @@ impl Entry {
             upstreams: upstreams.collect(),
             options,
             auth: (!routes.auth.is_empty()).then(|| Arc::new(Rules::new(routes.auth.clone()))),
+            rules: (!routes.ingress.is_empty()).then(|| Arc::new(AppRules::new(routes))),
             gauge: routes.scale.map(|_| meter.gauge(app)),
             routes: Arc::clone(routes),
         }
@@ -150,7 +159,7 @@ impl Table {
         &mut self,
         routing: &Routing,
         domain: Option<String>,
-        meter: &Meter,
+        host: (NodeId, &Meter),
     ) -> Vec<Arc<Upstream>> {
         let before = std::mem::replace(&mut self.routing, routing.clone());
         self.domain = domain;
@@ -158,7 +167,7 @@ impl Table {
         for (name, app) in differences(&before.apps, &routing.apps) {
             let old = self.remove(name);
             if let Some(app) = app {
-                self.insert(name, Entry::new(name, app, old.as_ref(), meter));
+                self.insert(name, Entry::new(name, app, old.as_ref(), host));
             }
             let kept: HashSet<_> = self.upstreams(name).iter().map(Arc::as_ptr).collect();
             let known = old.iter().flat_map(|old| &old.upstreams);
@@ -220,11 +229,7 @@ impl Table {
 
     /// Where a request for `path` on `host` (lower case, no port) goes.
     pub(crate) fn find(&self, host: &str, path: &str, headers: &HeaderMap) -> RouteMatch {
-        let routed = self
-            .hosts
-            .get(host)
-            .and_then(|targets| targets.iter().find(|target| covers(&target.path, path)));
-        if let Some(target) = routed {
+        if let Some(target) = self.target(host, path) {
             if !target.released
                 && (!self.upstreams(&target.app).is_empty() || self.availability(&target.app).is_dormant())
             {
@@ -239,6 +244,24 @@ impl Table {
             Some(name) => self.of_app(&name, (host, path), headers),
             None => RouteMatch::Nothing,
         }
+    }
+
+    fn target(&self, host: &str, path: &str) -> Option<&Target> {
+        self.hosts
+            .get(host)?
+            .iter()
+            .find(|target| covers(&target.path, path))
+    }
+
+    /// The ingress rules of the app that [`Table::find`] has found, if it has any.
+    pub(crate) fn rules(&self, app: &Name, host: &str, path: &str) -> Option<Matched> {
+        Some(Matched {
+            rules: self.apps.get(app)?.rules.clone()?,
+            is_built_in: self.named_by(host).as_ref() == Some(app),
+            route_bytes: self
+                .target(host, path)
+                .map_or(0, |it| it.path.trim_end_matches('/').len()),
+        })
     }
 
     /// The app that serves as `NAME.DOMAIN`.
@@ -319,7 +342,7 @@ impl Table {
     }
 }
 
-/// The instance with the fewest requests under way, preferring those that were reachable lately.
+/// The instance with the fewest requests under way, preferring those that were reachable lately. A local one wins a tie.
 fn least_busy(copies: &[Arc<Upstream>]) -> Option<&Arc<Upstream>> {
     // Otherwise all requests of a quiet app would go to the same instance.
     static TURN: AtomicUsize = AtomicUsize::new(0);
@@ -329,7 +352,7 @@ fn least_busy(copies: &[Arc<Upstream>]) -> Option<&Arc<Upstream>> {
     };
     let (before, after) = copies.split_at(first);
     let in_turn = after.iter().chain(before).take(COMPARED_MAX);
-    in_turn.min_by_key(|upstream| (upstream.is_avoided(), upstream.in_flight()))
+    in_turn.min_by_key(|upstream| (upstream.is_avoided(), upstream.in_flight(), !upstream.is_local))
 }
 
 /// The key of an app's active instance.
@@ -337,18 +360,9 @@ pub(crate) fn key(app: &Name, active: &Active) -> Key {
     (app.clone(), active.ordinal, active.since)
 }
 
-/// Whether a path prefix of whole segments covers a path.
-pub(crate) fn covers(prefix: &str, path: &str) -> bool {
-    match path.strip_prefix(prefix) {
-        Some(rest) => prefix.ends_with('/') || rest.is_empty() || rest.starts_with('/'),
-        None => false,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use onward_statemachine::NodeId;
     use onward_statemachine::deployments::releases;
 
     fn active(port: u16) -> Active {
@@ -363,6 +377,18 @@ mod tests {
             routes: Vec::new(),
             since: Revision(5),
         }
+    }
+
+    #[test]
+    fn a_local_replica_is_preferred_while_it_is_no_busier() {
+        let app = Name("web".into());
+        let replicas = [(1, false), (2, true), (3, false)];
+        let replicas =
+            replicas.map(|(port, is_local)| Arc::new(Upstream::new(&app, &active(port), is_local)));
+        let chosen = || least_busy(&replicas).map(|it| it.port());
+        assert_eq!([chosen(), chosen(), chosen()], [Some(2); 3]);
+        let _busy = (replicas[1].enter(), replicas[0].enter());
+        assert_eq!(chosen(), Some(3));
     }
 
     #[test]
@@ -394,7 +420,7 @@ mod tests {
             ..Routing::default()
         };
         let mut table = Table::default();
-        table.update(&routing, Some("apps.test".into()), &Meter::default());
+        table.update(&routing, Some("apps.test".into()), (NodeId(1), &Meter::default()));
         let port = |host: &str, path: &str| match table.find(host, path, &HeaderMap::new()) {
             RouteMatch::Upstream(upstream, _) => Some(upstream.port()),
             _ => None,

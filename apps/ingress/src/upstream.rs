@@ -12,7 +12,7 @@ use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Active;
 use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +30,11 @@ const IDLE_MAX: usize = 256;
 pub(crate) struct Upstream {
     key: Key,
     pub(crate) active: Active,
+    /// Whether it runs on this node.
+    pub(crate) is_local: bool,
+    /// Whether it stands for the instance's node, which serves the instance's directories.
+    serves_files: bool,
+    files: OnceLock<Arc<Upstream>>,
     in_flight: AtomicUsize,
     /// Whether requests go to another instance now, so that no connection is kept.
     retired: AtomicBool,
@@ -52,10 +57,13 @@ pub(crate) type GivesUp<'a> = &'a (dyn Fn() -> bool + Sync);
 pub(crate) type SharedLink = (http2::SendRequest<Upload>, Arc<LastByte>);
 
 impl Upstream {
-    pub(crate) fn new(app: &Name, active: &Active) -> Self {
+    pub(crate) fn new(app: &Name, active: &Active, is_local: bool) -> Self {
         Upstream {
             key: key(app, active),
             active: active.clone(),
+            is_local,
+            serves_files: false,
+            files: OnceLock::new(),
             in_flight: AtomicUsize::new(0),
             retired: AtomicBool::new(false),
             idle: Mutex::default(),
@@ -64,6 +72,24 @@ impl Upstream {
             avoided: AtomicBool::new(false),
             failed: AtomicBool::new(false),
             tunnels: CancellationToken::new(),
+        }
+    }
+
+    /// The upstream for the files of this instance.
+    pub(crate) fn files(&self) -> &Arc<Upstream> {
+        self.files.get_or_init(|| {
+            Arc::new(Upstream {
+                serves_files: true,
+                ..Upstream::new(self.app(), &self.active, self.is_local)
+            })
+        })
+    }
+
+    async fn open(&self, reach: &Reach) -> std::io::Result<Stream> {
+        if self.serves_files {
+            reach.connect_to_files(self.active.node).await
+        } else {
+            reach.connect(self.app(), &self.active).await
         }
     }
 
@@ -82,7 +108,7 @@ impl Upstream {
 
     /// Requests that this ingress has under way there.
     pub(crate) fn in_flight(&self) -> usize {
-        self.in_flight.load(Ordering::SeqCst)
+        self.in_flight.load(Ordering::SeqCst) + self.files.get().map_or(0, |files| files.in_flight())
     }
 
     /// Counts a request until the guard is dropped.
@@ -96,6 +122,7 @@ impl Upstream {
         self.retired.store(true, Ordering::SeqCst);
         self.idle().clear();
         self.shared().take();
+        self.files.get().inspect(|files| files.retire());
     }
 
     pub(crate) fn is_retired(&self) -> bool {
@@ -104,7 +131,7 @@ impl Upstream {
 
     /// Whether other replicas are tried first.
     pub(crate) fn is_avoided(&self) -> bool {
-        self.avoided.load(Ordering::SeqCst)
+        self.avoided.load(Ordering::SeqCst) || self.files.get().is_some_and(|files| files.is_avoided())
     }
 
     /// Whether the last connection attempt failed.
@@ -167,7 +194,7 @@ impl Upstream {
     }
 
     async fn dial(self: &Arc<Self>, reach: &Reach, gives_up: GivesUp<'_>) -> std::io::Result<Stream> {
-        let mut connecting = pin!(reach.connect(self.app(), &self.active));
+        let mut connecting = pin!(self.open(reach));
         let connected = match tokio::time::timeout(CONNECT_SLOW, &mut connecting).await {
             Ok(connected) => connected,
             Err(_) => {
@@ -202,7 +229,7 @@ impl Upstream {
                 let Some(upstream) = weak.upgrade().filter(|it| it.is_avoided() && !it.is_retired()) else {
                     return;
                 };
-                let is_connected = reach.connect(upstream.app(), &upstream.active).await.is_ok();
+                let is_connected = upstream.open(&reach).await.is_ok();
                 upstream.record(is_connected);
                 if is_connected {
                     return;

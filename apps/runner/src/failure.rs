@@ -7,6 +7,7 @@ use onward_runner_host::user::UserError;
 use onward_statemachine::deployments::releases;
 
 /// Reported to the app's owner. A `CallError`, in contrast, means that nothing could be reported, and the work is retried.
+#[derive(Clone)]
 pub struct Failure {
     pub reason: String,
     pub permanent: bool,

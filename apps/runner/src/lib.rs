@@ -42,6 +42,7 @@ mod reconcile;
 mod report;
 mod runner;
 mod scratch;
+mod served_files;
 mod sources;
 mod steps;
 mod stop;

@@ -103,4 +103,13 @@ pub trait LocalIngress: Send + Sync + 'static {
 
     /// Whether the ingress routes by `revision` or a later one, and has no request in flight to the instance.
     fn has_drained(&self, id: &InstanceId, revision: Revision) -> bool;
+
+    /// Applies an app's `allow_from` to these ports, before a container publishes them.
+    fn filter_udp<'a>(
+        &'a self,
+        _app: &'a Name,
+        _ports: Vec<u16>,
+    ) -> onward_node::BoxFuture<'a, Result<(), String>> {
+        Box::pin(async { Err("this node has no packet filter".to_owned()) })
+    }
 }

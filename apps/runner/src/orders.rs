@@ -35,6 +35,7 @@ pub(crate) struct Orders {
     pub(crate) drivers: Arc<Registry>,
     pub(crate) programs: Arc<Programs>,
     pub(crate) environment: Arc<Environment>,
+    pub(crate) ingress: Arc<dyn crate::LocalIngress>,
     pub(crate) offline: Option<Offline>,
     /// Each order with the delay before its next restart. Orders contain secrets, so they are never written to disk.
     pub(crate) kept: Mutex<BTreeMap<InstanceId, (Order, Duration)>>,
@@ -73,6 +74,14 @@ impl Orders {
             contained.setup.updates_volumes = spec.origin().image().is_none() && spec.service.is_none();
             if process.is_web() {
                 contained.setup.udp_address = Some(self.programs.udp_address(&spec)?);
+                if spec.needs_port_filter() {
+                    let ports = Vec::from_iter(spec.container.options.udp_ports.keys().copied());
+                    self.ingress.filter_udp(&id.app, ports).await.map_err(|error| {
+                        Failure::permanent(format!(
+                            "cannot apply `allow_from` to the app's UDP ports: {error}"
+                        ))
+                    })?;
+                }
             }
             contained.pod.is_single = spec.process(process).is_single();
             contained.pod.reserve = spec.reserve_of(process);

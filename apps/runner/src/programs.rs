@@ -44,7 +44,12 @@ impl Programs {
         let is_behind_ingress = protocol == Protocol::Http
             && assignment.feature_level >= deployments::FEATURE_LEVEL
             && !self.exposes_instances;
-        let hidden = is_behind_ingress || assignment.serves_addon(app);
+        let is_restricted = protocol == Protocol::Tcp
+            && assignment
+                .apps
+                .get(app)
+                .is_some_and(|it| it.declared.is_restricted());
+        let hidden = is_behind_ingress || is_restricted || assignment.serves_addon(app);
         hidden.then_some(Ipv4Addr::LOCALHOST.into())
     }
 

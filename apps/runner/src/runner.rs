@@ -19,6 +19,7 @@ use crate::private_names::PrivateNames;
 use crate::programs::Programs;
 use crate::reconcile::Reconciler;
 use crate::scratch::Scratch;
+use crate::served_files::ServedFiles;
 use crate::sources::Sources;
 use crate::steps::{Checker, Explainer, Releaser, STARTING_MAX, Starter, Steps};
 use crate::stop::Stopper;
@@ -123,6 +124,7 @@ pub struct Runner {
     artifacts: Arc<Artifacts>,
     commands: Arc<Commands>,
     logs: Arc<LocalLogs>,
+    served_files: Arc<ServedFiles>,
 }
 
 impl Runner {
@@ -272,6 +274,7 @@ impl Runner {
             drivers: drivers.clone(),
             programs: programs.clone(),
             environment: environment.clone(),
+            ingress: ingress.clone(),
             offline,
             kept: Default::default(),
         });
@@ -347,6 +350,13 @@ impl Runner {
             orders,
         });
         Runner {
+            served_files: Arc::new(ServedFiles {
+                link: link.clone(),
+                artifacts: artifacts.clone(),
+                store: store.clone(),
+                images: Default::default(),
+                failures: Default::default(),
+            }),
             monitor: Monitor {
                 link: link.clone(),
                 drivers: drivers.clone(),
@@ -430,6 +440,19 @@ impl Runner {
 
     pub fn disks(&self) -> Live<DiskReport> {
         self.disk_guard.report.clone()
+    }
+
+    /// The service [`SERVED_FILES`](onward_node::SERVED_FILES).
+    pub fn served_files(&self) -> onward_node::Serve {
+        let files = Arc::downgrade(&self.served_files);
+        Arc::new(move |stream| {
+            let files = files.upgrade();
+            Box::pin(async move {
+                if let Some(files) = files {
+                    files.serve(stream).await;
+                }
+            })
+        })
     }
 
     pub fn exchange(&self) -> Exchange {

@@ -2,6 +2,7 @@
 
 use crate::shell::{Cell, Failure, Kind, Result, Session, Table, check_name, commands, examples};
 use clap::Args;
+use onward_api_client::wire::secrets::Users;
 use std::path::PathBuf;
 
 commands! {
@@ -25,6 +26,9 @@ commands! {
         /// Remove a secret that no app uses
         #[command(visible_alias = "rm", alias = "delete", after_help = examples!["secret remove db-password"])]
         Remove(Remove) => remove,
+        /// Manage the users in a secret that apps use with --basic-auth
+        #[command(subcommand, after_help = examples!["secret user add shop-users alice", "secret user list shop-users"])]
+        User(UserCommand) => run_user,
         /// Re-encrypt all secrets with a new sealing key and print the recovery key for future backups
         ///
         /// Use this command if the recovery key is lost. If it was stolen with a backup, the thief also has the cluster's
@@ -32,6 +36,35 @@ commands! {
         #[command(after_help = examples!["secret rotate-key"])]
         RotateKey(()) => rotate_key,
     }
+}
+
+commands! {
+    /// Commands on password files.
+    UserCommand by run_user {
+        /// Add a user or change a password, reading the password from standard input
+        ///
+        /// Creates the secret if it does not exist. Only a hash of the password is stored.
+        #[command(aliases = ["set", "create"], after_help = examples![
+            "secret user add shop-users alice   prompt for the password",
+            "secret user add shop-users monitor < password",
+        ])]
+        Add(User) => add_user,
+        /// List the users
+        #[command(visible_alias = "ls", after_help = examples!["secret user list shop-users"])]
+        List(Get) => list_users,
+        /// Remove a user
+        #[command(visible_alias = "rm", alias = "delete", after_help = examples!["secret user remove shop-users alice"])]
+        Remove(User) => remove_user,
+    }
+}
+
+/// Arguments of `secret user add` and `secret user remove`.
+#[derive(Debug, Args)]
+pub struct User {
+    /// The name of the secret
+    name: String,
+    /// The name of the user
+    user: String,
 }
 
 /// Arguments of `secret put`.
@@ -119,6 +152,78 @@ async fn remove(session: &mut Session<'_>, Remove { name, yes }: Remove) -> Resu
     session.output.done(&done, |done| {
         format!("removed secret `{name}` at revision {}", done.revision)
     })
+}
+
+async fn add_user(session: &mut Session<'_>, User { name, user }: User) -> Result {
+    if session.output.is_interactive() {
+        session.confirm_if_similar(Kind::Secret, &name).await?;
+    }
+    let password = session.output.secret_value(&format!("password of `{user}`"))?;
+    let password =
+        String::from_utf8(password).map_err(|_| Failure::usage("the password must be UTF-8 text"))?;
+    let password = password.trim_start_matches('\u{feff}').to_owned();
+    let done = session.client.secret_user_put(&name, &user, password).await?;
+    session.output.done(&done, |done| {
+        format!(
+            "saved user `{user}` in secret `{name}` at revision {}; it applies to apps with `--basic-auth {name}`",
+            done.revision
+        )
+    })
+}
+
+async fn list_users(session: &mut Session<'_>, Get { name }: Get) -> Result {
+    let file = session.client.secret_users(&name).await?;
+    if let Some(problem) = invalid_lines(&name, &file.value) {
+        session.output.message(&format!("warning: {problem}"));
+    }
+    session.output.show(&file, |file| {
+        let mut table = Table::new(&["USER"], &[]);
+        for user in &file.value.users {
+            table.push(vec![Cell::from(user)]);
+        }
+        table
+    })
+}
+
+async fn remove_user(session: &mut Session<'_>, User { name, user }: User) -> Result {
+    let done = session.client.secret_user_remove(&name, &user).await?;
+    session.output.done(&done, |done| {
+        format!(
+            "removed user `{user}` from secret `{name}` at revision {}",
+            done.revision
+        )
+    })
+}
+
+fn invalid_lines(name: &str, file: &Users) -> Option<String> {
+    let (first, count) = (file.invalid_lines.first()?, file.invalid_lines.len());
+    let others = if count > 1 {
+        format!(" (and {} more)", count - 1)
+    } else {
+        String::new()
+    };
+    Some(format!(
+        "line {first}{others} of secret `{name}` is not `USER:HASH` with a bcrypt (cost up to 14), MD5 (apr1) or SHA-1 hash"
+    ))
+}
+
+/// Fails if a secret would lock out users that it appears to have.
+pub(crate) async fn check_password_file(session: &Session<'_>, name: Option<&str>) -> Result {
+    let Some(name) = name.filter(|it| !it.is_empty()) else {
+        return Ok(());
+    };
+    let advice = format!("run `onward secret user add {name} USER`");
+    match session.client.secret_users(name).await {
+        Ok(file) => invalid_lines(name, &file.value).map_or(Ok(()), |problem| {
+            Err(Failure::Refused(format!(
+                "{problem}; create the file with `htpasswd -B`, or remove the secret and {advice}"
+            )))
+        }),
+        Err(error) if error.problem().is_some_and(|it| it.code == "secret_not_found") => Err(
+            Failure::Refused(format!("secret `{name}` does not exist; to create it, {advice}")),
+        ),
+        Err(error) => Err(error.into()),
+    }
 }
 
 async fn rotate_key(session: &mut Session<'_>, (): ()) -> Result {

@@ -50,6 +50,8 @@ commands! {
             "app set docs --archive docs.tar.gz --static .   then run `onward deploy docs --from DIR`",
             "app set shop --process mail='./manage.py send_mail' --unset jobs.nightly",
             "app set shop --env-file .env",
+            "app set shop --for /admin --allow-from 10.0.0.0/8 --basic-auth shop-users",
+            "app set shop --redirect www.shop.example=shop.example --serve /media=media --compress",
             "app set shop --detect --needs postgres,redis --system-package libvips42",
             "app set hello -f hello.yaml",
         ])]
@@ -68,6 +70,9 @@ commands! {
         /// Stop an app
         #[command(after_help = examples!["app stop hello --yes"])]
         Stop(Stop) => stop,
+        /// Show visitors a maintenance page instead of an app
+        #[command(subcommand, after_help = examples!["app maintenance on shop", "app maintenance off shop"])]
+        Maintenance(super::maintenance::Command) => super::maintenance::run,
         /// Change the number of replicas of an app
         #[command(after_help = examples!["app scale hello 3", "app scale shop web=2 mail=0 agent=all"])]
         Scale(declare::Scale) => declare::scale,

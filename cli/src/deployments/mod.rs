@@ -21,6 +21,7 @@ mod init;
 pub(crate) mod job;
 pub(crate) mod kubernetes;
 pub(crate) mod logs;
+mod maintenance;
 pub(crate) mod node;
 pub(crate) mod operation;
 mod plan;

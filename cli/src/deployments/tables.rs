@@ -9,7 +9,9 @@ use onward_api_client::wire::Time;
 use onward_api_client::wire::addons::Addon;
 use onward_api_client::wire::app_data::Data;
 use onward_api_client::wire::app_figures::{Addresses, Figures};
-use onward_api_client::wire::latest::apps::{App, AppSeverity, AuthMode, PublishedPort, Route, Spec};
+use onward_api_client::wire::latest::apps::{
+    App, AppSeverity, AuthMode, IngressRule, PublishedPort, Route, Spec,
+};
 use onward_api_client::wire::rollouts::{Build, Instance, Release};
 use std::collections::BTreeSet;
 
@@ -237,8 +239,36 @@ fn scheduling(app: &App) -> [(&'static str, String); 5] {
     ]
 }
 
+/// The options of an ingress rule, other than maintenance.
+fn ingress_rule((place, rule): (&String, &IngressRule)) -> Option<String> {
+    let switch = |name: &str, is_on: bool| format!("{name} {}", if is_on { "on" } else { "off" });
+    let options = [
+        rule.allow_from
+            .as_ref()
+            .map(|it| format!("allow from {}", it.join(" "))),
+        rule.basic_auth.as_deref().map(|secret| match secret {
+            "" => "no password".to_owned(),
+            _ => format!("password from secret {secret}"),
+        }),
+        rule.redirect
+            .as_ref()
+            .map(|target| format!("redirect to {target}")),
+        rule.serve.as_ref().map(|directory| format!("serve {directory}")),
+        rule.strip_prefix.map(|is_on| switch("strip prefix", is_on)),
+        rule.compress.map(|is_on| switch("compress", is_on)),
+        rule.maintenance_page
+            .as_ref()
+            .map(|_| "maintenance page".to_owned()),
+        rule.error_page.as_ref().map(|_| "error page".to_owned()),
+    ];
+    let set = rule.headers.keys().map(|name| format!("set {name}"));
+    let removed = rule.remove_headers.iter().map(|name| format!("remove {name}"));
+    let options = Vec::from_iter(options.into_iter().flatten().chain(set).chain(removed));
+    (!options.is_empty()).then(|| format!("{place} ({})", options.join(", ")))
+}
+
 /// The rarely used settings of an app; empty where unset.
-fn special(spec: &Spec) -> [(&'static str, String); 23] {
+fn special(spec: &Spec) -> [(&'static str, String); 25] {
     let text = |value: &Option<String>| value.clone().unwrap_or_default();
     let port = |port: &PublishedPort| match port.port {
         Some(to) => format!("{}:{to}", port.listen),
@@ -253,6 +283,8 @@ fn special(spec: &Spec) -> [(&'static str, String); 23] {
         false => "",
     };
     let list = |names: &BTreeSet<String>| names.iter().cloned().collect::<Vec<_>>().join(", ");
+    let in_maintenance = spec.ingress.iter().filter(|(_, rule)| rule.maintenance.is_some());
+    let in_maintenance = in_maintenance.map(|(place, _)| format!("on for {place}"));
     let auth = spec.auth.iter().map(|(place, rule)| {
         let mode = match rule.mode {
             AuthMode::Hard => "hard",
@@ -281,6 +313,15 @@ fn special(spec: &Spec) -> [(&'static str, String); 23] {
         ("secrets", joined(&spec.secrets)),
         ("login secret", text(&spec.login_secret)),
         ("auth", auth.collect::<Vec<_>>().join("; ")),
+        ("maintenance", in_maintenance.collect::<Vec<_>>().join(", ")),
+        (
+            "ingress",
+            spec.ingress
+                .iter()
+                .filter_map(ingress_rule)
+                .collect::<Vec<_>>()
+                .join("; "),
+        ),
         (
             "memory limit",
             spec.resources

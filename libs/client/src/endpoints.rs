@@ -381,6 +381,9 @@ declare! {
     SECRET_PUT = PUT "/v1/secrets/{secret}";
     SECRET_REMOVE = DELETE "/v1/secrets/{secret}";
     SECRET_REVEAL = POST "/v1/secrets/{secret}/reveal";
+    SECRET_USER_LIST = GET "/v1/secrets/{secret}/users";
+    SECRET_USER_PUT = PUT "/v1/secrets/{secret}/users/{user}";
+    SECRET_USER_REMOVE = DELETE "/v1/secrets/{secret}/users/{user}";
     SEALING_KEY_ROTATE = POST "/v1/sealing-key";
 
     SERVICE_LIST = GET "/v1/services";

@@ -6,6 +6,7 @@ mod chain;
 mod chain_check;
 mod dns;
 mod grants;
+pub mod htpasswd;
 mod key_ring;
 mod keys;
 mod leaf;

@@ -153,6 +153,10 @@ pub const OF_THE_SITE: &[super::Setting] = settings! {
     /// Idle timeout while the ingress waits for a replica's response, in seconds. Sending or receiving data resets the
     /// timer.
     "ingress.timeout_s": Number = "120";
+    /// HTML that browsers get from an app in [maintenance](../guides/ingress.md#maintenance) that has no page of its own.
+    "ingress.maintenance_page": Text, or "a built-in page";
+    /// HTML that browsers get when an app without an [error page](../guides/ingress.md#error-pages) of its own is unavailable.
+    "ingress.error_page": Text, or "a built-in page";
     /// Name of the [secret](../guides/secrets.md) that contains credentials for
     /// [container registries](../guides/containers.md).
     "apps.registries_secret": Text;

@@ -107,6 +107,7 @@ enum Field {
     Runtime(BTreeMap<String, String>),
     Install(String),
     ApplyManifest(bool),
+    Ingress(Vec<(Route, apps::IngressRule)>),
 }
 
 #[derive(Serialize, Deserialize)]
@@ -260,6 +261,7 @@ fn level_13_fields(spec: &apps::Spec) -> Vec<Field> {
         (!spec.runtime.is_empty()).then(|| Field::Runtime(spec.runtime.clone())),
         spec.install.clone().map(Field::Install),
         spec.apply_manifest.map(Field::ApplyManifest),
+        (!spec.ingress.is_empty()).then(|| Field::Ingress(Vec::from_iter(spec.ingress.clone()))),
     ];
     fields.into_iter().flatten().collect()
 }
@@ -344,6 +346,8 @@ impl apps::Spec {
             || self.install.is_some()
             || self.container.options.files().next().is_some()
             || self.fixed_port().is_some()
+            || self.needs_port_filter()
+            || self.ingress.values().any(|rule| rule.serve.is_some())
             || volumes.any(|path| apps::VolumePath::parse(path).is_for_processes())
     }
 
@@ -355,6 +359,7 @@ impl apps::Spec {
         self.container.ignored.remove(&apps::Instruction::Init);
         self.volume_names.clear();
         self.runtime.clear();
+        self.ingress.clear();
         (self.install, self.apply_manifest) = (None, None);
     }
 
@@ -501,6 +506,7 @@ impl From<Spec> for apps::Spec {
                 Field::Runtime(versions) => spec.runtime = versions,
                 Field::Install(command) => spec.install = Some(command),
                 Field::ApplyManifest(applies) => spec.apply_manifest = Some(applies),
+                Field::Ingress(rules) => spec.ingress = rules.into_iter().collect(),
                 Field::Compose(files) => spec.compose = files,
                 Field::Members(releases) => spec.lineage.members = releases,
                 Field::Scale(scale) => spec.scale = Some(scale),

@@ -3,6 +3,7 @@
 //! Members compare hashes of their rows, retries are recognised by a checksum of the command, and builds are found on disk by a
 //! digest of their inputs. So each conversion is lossless: whatever decodes is encoded to the same bytes again.
 
+pub(crate) mod app_routes;
 pub(crate) mod app_spec;
 pub(crate) mod copies;
 mod env_value;

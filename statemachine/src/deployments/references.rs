@@ -19,6 +19,8 @@ pub(super) fn of_declaration(spec: Option<&Spec>) -> BTreeSet<String> {
     let mut all = spec.map(of_release).unwrap_or_default();
     let archives = spec.into_iter().flat_map(Spec::archives);
     all.extend(archives.map(|name| Object::new(Owned::File, name).to_string()));
+    let passwords = spec.into_iter().flat_map(Spec::password_secrets);
+    all.extend(passwords.map(|name| Object::new(Owned::Secret, name).to_string()));
     all
 }
 

@@ -7,7 +7,7 @@ use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, NameError, NodeId, Properties, Revision, Stop, View,
     check_label_key, check_length,
 };
-use crate::deployments::{DETECTION_FEATURE_LEVEL, apps, pools};
+use crate::deployments::{DETECTION_FEATURE_LEVEL, apps, data, pools};
 use crate::dns::zones;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -57,12 +57,23 @@ pub enum Command {
     Discard { name: String },
     /// Record that the caller retrieves the value of a secret.
     Reveal { name: String },
+    /// As [`Command::Put`], for a value that was derived from the stored one.
+    Update {
+        name: String,
+        #[serde(with = "crate::core::bytes_field")]
+        sealed: Vec<u8>,
+        key: Revision,
+        /// When the stored value was modified; 0 if there was none.
+        expect: Revision,
+    },
 }
 
 impl Properties for Command {
     fn disk_effect(&self) -> DiskEffect {
         match self {
-            Command::SetKey { .. } | Command::Put { .. } | Command::Keep { .. } => DiskEffect::Grows,
+            Command::SetKey { .. } | Command::Put { .. } | Command::Update { .. } | Command::Keep { .. } => {
+                DiskEffect::Grows
+            }
             Command::HandKeyOver { .. } | Command::Name { .. } | Command::Reveal { .. } => DiskEffect::Keeps,
             // `onward run` reads the app's secrets, and is how a team deletes the files that fill a disk.
             Command::Read { .. } | Command::Discard { .. } | Command::Remove { .. } => DiskEffect::Frees,
@@ -74,6 +85,7 @@ impl Properties for Command {
             Command::Keep { .. } | Command::Name { .. } => SERVERS_FEATURE_LEVEL,
             Command::Discard { .. } => DETECTION_FEATURE_LEVEL,
             Command::Reveal { .. } => REVEAL_FEATURE_LEVEL,
+            Command::Update { .. } => data::SAFEGUARDS_FEATURE_LEVEL,
             _ => FEATURE_LEVEL,
         }
     }
@@ -85,7 +97,7 @@ impl Needs for Command {
             Command::SetKey { .. } | Command::HandKeyOver { .. } => {
                 need(Verb::Write, Kind::Secret, Objects::Prefix(b""));
             }
-            Command::Put { name, .. } | Command::Remove { name } => {
+            Command::Put { name, .. } | Command::Update { name, .. } | Command::Remove { name } => {
                 need(Verb::Write, Kind::Secret, Objects::named(name));
             }
             Command::Read { names, .. } => {
@@ -187,7 +199,15 @@ pub fn decide(view: &dyn View, ctx: &Context, command: &Command) -> Decision<Eve
                 by_servers: by_servers.clone(),
             },
         },
-        Command::Put { name, sealed, key } => {
+        Command::Update { name, expect, .. }
+            if get(view, name)?.map_or(Revision(0), |it| it.modified) != *expect =>
+        {
+            return refuse(Refusal::Outdated);
+        }
+        Command::Put { name, sealed, key }
+        | Command::Update {
+            name, sealed, key, ..
+        } => {
             check_others(view, name)?;
             if !check_new(view, name, sealed, *key)? {
                 return Ok(Accepted::unchanged());

@@ -1,6 +1,7 @@
 //! Apps in manifests.
 
 use super::convert::preview_warning;
+use super::ingress::opening_warning;
 use crate::convert::{Convert, ConvertFrom};
 use crate::kinds::{Kind, PAGE_ROWS, TooMuch};
 use crate::server::access;
@@ -32,6 +33,9 @@ pub(crate) fn warning(view: &dyn View, command: &Command) -> Result<Option<Strin
                 return Ok(Some(format!(
                     "app `{name}` loses its sign-in rules, and becomes public"
                 )));
+            }
+            if let Some(warning) = stored.as_ref().and_then(|it| opening_warning(name, it, spec)) {
+                return Ok(Some(warning));
             }
             if let Some(port) = stored.and_then(|stored| new_bypass(&stored, spec)) {
                 return Ok(Some(Spec::bypass_warning(&name.0, port)));

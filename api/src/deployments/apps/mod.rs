@@ -5,6 +5,7 @@ mod container;
 mod convert;
 mod delivery;
 pub(crate) mod fit;
+pub(crate) mod ingress;
 pub(crate) mod last_copy;
 pub(crate) mod manifest;
 mod parts;

@@ -131,7 +131,7 @@ pub(super) fn network(text: &str) -> Result<IpNet, Invalid> {
 }
 
 /// The route of a key `HOST`, `HOST/PATH` or `/PATH`.
-fn route_of(place: &str) -> apps::Route {
+pub(super) fn route_of(place: &str) -> apps::Route {
     let (host, path) = place
         .find('/')
         .map_or((place, "/"), |slash| place.split_at(slash));

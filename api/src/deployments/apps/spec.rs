@@ -1,6 +1,6 @@
 //! Converts the declaration of an app.
 
-use super::{container, delivery, parts};
+use super::{container, delivery, ingress, parts};
 use crate::convert::{Convert, ConvertFrom, TryConvertFrom};
 use crate::deployments::jobs::convert;
 use crate::wire::Invalid;
@@ -154,7 +154,7 @@ impl TryConvertFrom<Spec> for apps::Spec {
         let mut reserve =
             BTreeMap::from_iter(reserves.map(|(name, it)| (name, apps::Reserve::convert_from(it))));
         reserve.retain(|_, it| !it.is_empty());
-        Ok(apps::Spec {
+        Ok(ingress::with_redirected_hosts(apps::Spec {
             source,
             reserve,
             scale: spec
@@ -228,8 +228,9 @@ impl TryConvertFrom<Spec> for apps::Spec {
             install: spec.install,
             apply_manifest: spec.apply_manifest,
             auth: spec.auth.into_iter().map(parts::auth_to_log).collect(),
+            ingress: ingress::to_log(spec.ingress)?,
             login_secret: spec.login_secret,
-        })
+        }))
     }
 }
 
@@ -263,6 +264,7 @@ impl ConvertFrom<apps::Spec> for Spec {
             system_packages: spec.system_packages,
             needs: spec.needs,
             auth: spec.auth.into_iter().map(parts::auth_from_log).collect(),
+            ingress: ingress::from_log(spec.ingress),
             login_secret: spec.login_secret,
             uses: spec.uses.map(|uses| uses.into_iter().map(|app| app.0).collect()),
             image: spec.source.full_image(),

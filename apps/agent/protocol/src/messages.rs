@@ -144,6 +144,11 @@ pub enum Request {
     NameClaim(Name),
     /// From feature level 13 on.
     ArchiveEnd(Name),
+    /// Returns the `Unsealed` password file of an ingress rule. From feature level 13 on.
+    Passwords {
+        app: Name,
+        secret: String,
+    },
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

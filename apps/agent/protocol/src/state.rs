@@ -5,7 +5,7 @@ use onward_access::visitors::Issuer;
 use onward_runner::{AssignedApp, Assignment, CatalogEntry, DataLocation};
 use onward_servers_ingress::routes::Routing;
 use onward_statemachine::deployments::agents::Roles;
-use onward_statemachine::deployments::apps::Name;
+use onward_statemachine::deployments::apps::{Name, access_rules};
 use onward_statemachine::deployments::instances::{AppRoutes, Exposure};
 use onward_statemachine::deployments::nodes::{Capacity, Offer};
 use onward_statemachine::{NodeId, Revision};
@@ -62,6 +62,7 @@ pub fn private_routes(app: &AppRoutes) -> AppRoutes {
         availability: app.availability,
         scale: app.scale,
         auth: app.auth.clone(),
+        ingress: access_rules(&app.ingress),
         exposure: Exposure {
             private: app.exposure.private,
             ..Exposure::default()

@@ -1,15 +1,18 @@
 //! Lets only an app's team, and the teams that it is shared with, connect to it.
 //!
 //! The listeners of private ports check each caller, which requires no privileges. The [`Firewall`] applies the same rule to those
-//! ports, and to all ports that apps listen on themselves. A site that only reports connections still protects apps with a sign-in.
+//! ports, and to all ports that apps listen on themselves. A site that only reports connections still protects apps with a sign-in,
+//! a password or allowed addresses.
 
 mod datagrams;
 mod firewall;
 mod names;
 mod nft;
+mod port_filter;
 
 pub(crate) use firewall::Firewall;
 pub(crate) use names::NameRedirection;
+pub(crate) use port_filter::PortFilter;
 
 use firewall::{Network, Rules};
 use ipnet::Ipv4Net;
@@ -83,6 +86,7 @@ enum Connection {
 pub(crate) async fn remove_tables(directory: &Path) {
     let _ = Firewall::of_node(directory).remove().await;
     let _ = names::table(directory).remove().await;
+    let _ = port_filter::table(directory).remove().await;
 }
 
 /// The app of a private port. The further ports of a database are named `APP:PURPOSE`.
@@ -90,11 +94,8 @@ fn app_of(port_name: &Name) -> Name {
     Name(port_name.0.split(':').next().unwrap_or_default().to_owned())
 }
 
-fn has_sign_in(routing: &Routing, app: &Name) -> bool {
-    routing
-        .apps
-        .get(app)
-        .is_some_and(|routes| !routes.auth.is_empty())
+fn has_access_rules(routing: &Routing, app: &Name) -> bool {
+    routing.apps.get(app).is_some_and(|routes| routes.is_protected())
 }
 
 impl TeamNetwork {
@@ -252,7 +253,7 @@ impl TeamNetwork {
         is_enforced: bool,
     ) -> Rules {
         let (routing, teams) = (self.routes.routing(), self.teams(assignment));
-        let is_protected = |app: &Name| is_enforced || has_sign_in(&routing, app);
+        let is_protected = |app: &Name| is_enforced || has_access_rules(&routing, app);
         let mut rules = Rules {
             is_enforced,
             users: teams.values().copied().chain([default.uid()]).collect(),
@@ -327,6 +328,24 @@ impl TeamNetwork {
 }
 
 impl Callers for TeamNetwork {
+    fn may_be_app(&self, local: SocketAddr, client: SocketAddr) -> bool {
+        let assignment = self.link.assignment();
+        if assignment.catalog.values().all(|entry| entry.isolation.is_none()) {
+            return false;
+        }
+        let address = client.ip().to_canonical();
+        let is_container = |network: &Ipv4Net| matches!(address, IpAddr::V4(it) if network.contains(&it));
+        match socket_owner(client, local) {
+            Some(uid) => self.team_of_user(&assignment, uid).is_some(),
+            // A local client may have closed its socket right after its request.
+            None => {
+                address.is_loopback()
+                    || address == local.ip().to_canonical()
+                    || self.networks.get().values().any(is_container)
+            }
+        }
+    }
+
     fn admits(&self, port_name: &Name, local: SocketAddr, client: SocketAddr) -> bool {
         let (assignment, app) = (self.link.assignment(), app_of(port_name));
         let Some(target) = assignment.catalog.get(&app) else {
@@ -336,7 +355,8 @@ impl Callers for TeamNetwork {
             // The site has no other teams.
             return true;
         }
-        let is_enforced = || self.policy.get().isolates_network || has_sign_in(&self.routes.routing(), &app);
+        let is_enforced =
+            || self.policy.get().isolates_network || has_access_rules(&self.routes.routing(), &app);
         let networks = self.networks.get();
         let is_container = |(_, network): &(&Name, &Ipv4Net)| matches!(client.ip().to_canonical(), IpAddr::V4(address) if network.contains(&address) && address != network.addr());
         let team = match networks.iter().find(is_container) {

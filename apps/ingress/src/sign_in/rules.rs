@@ -1,8 +1,7 @@
 //! Selects the `auth` rules that apply to a request.
 
-use crate::table::covers;
+use crate::paths::{canonical, covers};
 use onward_statemachine::deployments::apps::{Auth, AuthMode, Route};
-use percent_encoding::percent_decode_str;
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, PartialEq, Eq)]
@@ -16,31 +15,6 @@ pub(crate) struct Rule {
 /// The rules of one app, the narrowest first.
 #[derive(Debug)]
 pub(crate) struct Rules(Vec<(Rule, BTreeSet<String>)>);
-
-/// The path as the most lenient web framework reads it. `None` if it has dot segments, which browsers never send.
-fn canonical(path: &str) -> Option<String> {
-    let once = percent_decode_str(path).decode_utf8_lossy();
-    let decoded = percent_decode_str(&once).decode_utf8_lossy().to_lowercase();
-    let mut canonical = String::new();
-    for segment in decoded.split(['/', '\\']) {
-        match segment
-            .split([';', '?', '#', '\0'])
-            .next()
-            .unwrap_or_default()
-            .trim()
-        {
-            "" => {}
-            "." | ".." => return None,
-            name => canonical.extend(["/", name]),
-        }
-    }
-    // A static site serves `/a.html` and `/a/index.html` as `/a` too.
-    let page = canonical
-        .strip_suffix("/index.html")
-        .or(canonical.strip_suffix(".html"))
-        .unwrap_or(&canonical);
-    Some(if page.is_empty() { "/" } else { page }.to_owned())
-}
 
 impl Rules {
     pub(crate) fn new(rules: BTreeMap<Route, Auth>) -> Self {

@@ -1,7 +1,7 @@
 //! Asks the kernel which user owns a local TCP socket (sock_diag(7)). That requires no privileges.
 
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, send, socket};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::AsRawFd;
 
 /// From linux/sock_diag.h and linux/netlink.h.
@@ -16,8 +16,11 @@ const INODE_OFFSET: usize = UID_OFFSET + 4;
 
 /// The user of the socket that is bound to `local` and connected to `peer`. `None` if its process has already closed it.
 pub fn socket_owner(local: SocketAddr, peer: SocketAddr) -> Option<u32> {
-    let (IpAddr::V4(from), IpAddr::V4(to)) = (local.ip().to_canonical(), peer.ip().to_canonical()) else {
-        return None;
+    let padded = |address: Ipv4Addr| (u128::from(address.to_bits()) << 96).to_be_bytes();
+    let (family, from, to) = match (local.ip().to_canonical(), peer.ip().to_canonical()) {
+        (IpAddr::V4(from), IpAddr::V4(to)) => (AddressFamily::Inet, padded(from), padded(to)),
+        (IpAddr::V6(from), IpAddr::V6(to)) => (AddressFamily::Inet6, from.octets(), to.octets()),
+        _ => return None,
     };
     let request = [
         &REQUEST_BYTES.to_ne_bytes()[..],
@@ -25,15 +28,13 @@ pub fn socket_owner(local: SocketAddr, peer: SocketAddr) -> Option<u32> {
         &NLM_F_REQUEST.to_ne_bytes(),
         // The sequence number and the sender.
         &[0; 8],
-        &[AddressFamily::Inet as u8, IPPROTO_TCP, 0, 0],
+        &[family as u8, IPPROTO_TCP, 0, 0],
         // Any state.
         &[0xff; 4],
         &local.port().to_be_bytes(),
         &peer.port().to_be_bytes(),
-        &from.octets(),
-        &[0; 12],
-        &to.octets(),
-        &[0; 12],
+        &from,
+        &to,
         // Any interface, and any cookie.
         &[0; 4],
         &[0xff; 8],

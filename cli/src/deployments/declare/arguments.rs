@@ -1,5 +1,6 @@
 //! The arguments of `app set` and `app scale`.
 
+use super::ingress::IngressFlags;
 use crate::deployments::follow::Wait;
 use crate::shell::units::{mib, seconds};
 use crate::shell::{LabelChange, MORE, duration, label_change};
@@ -135,6 +136,8 @@ pub struct Set {
     /// The HSTS max-age: how long browsers must use only HTTPS, such as 365d; 0 clears the policy
     #[arg(long, value_name = "TIME", value_parser = seconds::<u32>, help_heading = ROUTING)]
     pub(super) hsts: Option<u32>,
+    #[command(flatten)]
+    pub(in crate::deployments) ingress: IngressFlags,
     /// Require visitors to sign in (hard), identify those who have signed in (soft), or neither (off); for per-path
     /// rules, use `auth` in a manifest
     #[arg(long, value_name = "MODE", value_parser = ["off", "soft", "hard"], help_heading = SIGN_IN)]
@@ -266,6 +269,15 @@ impl Set {
             rolling,
             ..Set::default()
         })
+    }
+}
+
+impl Rolling {
+    pub(in crate::deployments) fn without_deploy() -> Self {
+        Rolling {
+            no_deploy: true,
+            ..Rolling::default()
+        }
     }
 }
 

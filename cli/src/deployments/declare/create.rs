@@ -3,6 +3,7 @@
 use super::arguments::Set;
 use super::edit::changed;
 use super::{env_files, fields, first_deploy_hint, read, warn_of_inheritance};
+use crate::access::secret::check_password_file;
 use crate::deployments::create::{add_remote, find, git_url, pushed_app, store, valid_name};
 use crate::deployments::follow::follow;
 use crate::deployments::source_manifest;
@@ -43,6 +44,7 @@ pub(in crate::deployments) async fn create(session: &mut Session<'_>, arguments:
     } else {
         fields(&pushed_app(&app))
     };
+    check_password_file(session, arguments.ingress.basic_auth.as_deref()).await?;
     let rolling = arguments.rolling.clone();
     let mut spec = changed(base, *arguments)?;
     env_files::apply(session, &app, &mut spec, imported).await;

@@ -8,7 +8,11 @@ use serde_json::{Value, json};
 /// Sets the field at a path such as `resources.memory_mib`, or removes it for `null`; returns what was there.
 fn put(spec: &mut Value, path: &str, value: Value) -> Option<Value> {
     let fields = spec.as_object_mut()?;
-    match path.split_once('.') {
+    // The key of a rule has the dots of its host.
+    let is_key = |end: &usize| path[..*end].contains('/') && fields.contains_key(&path[..*end]);
+    let mut ends = path.match_indices('.').map(|(at, _)| at).chain([path.len()]);
+    let end = ends.clone().rfind(is_key).or(ends.next()).unwrap_or(path.len());
+    match path.get(end + 1..).map(|rest| (&path[..end], rest)) {
         Some((first, rest)) if value.is_null() => put(fields.get_mut(first)?, rest, value),
         Some((first, rest)) => put(fields.entry(first).or_insert(json!({})), rest, value),
         None if value.is_null() => fields.remove(path),
@@ -238,6 +242,7 @@ fn change_auth(spec: &mut Spec, allow: Option<Vec<String>>, public: Vec<String>)
 
 fn change_lists(spec: &mut Spec, set: Set) -> Result {
     change_auth(spec, set.allow, set.public)?;
+    set.ingress.apply(spec)?;
     let variable = "environment variable";
     let (env, secrets) = (by_name(variable, set.env)?, by_name(variable, set.secret)?);
     // A variable is one of the two.
@@ -279,7 +284,13 @@ fn change_lists(spec: &mut Spec, set: Set) -> Result {
             .map(route)
             .filter(|it| it.path == "/" || spec.routes.contains(it))
         {
-            Some(removed) => spec.routes.retain(|route| *route != removed),
+            Some(removed) => {
+                spec.routes.retain(|route| *route != removed);
+                // The server would add the route of a redirected host again.
+                if let Some(rule) = spec.ingress.get_mut(&format!("{}{}", removed.host, removed.path)) {
+                    (rule.redirect, rule.redirect_status) = (None, None);
+                }
+            }
             None => spec.routes.push(route(text)),
         }
     }

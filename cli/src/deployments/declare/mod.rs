@@ -4,12 +4,15 @@ mod arguments;
 mod create;
 mod edit;
 mod env_files;
+mod ingress;
 
 pub(super) use arguments::{Rolling, Scale, Set, change};
 pub(super) use create::{create, only_usual_flags};
 pub(super) use edit::route;
+pub(super) use ingress::MaintenanceChange;
 
 use super::follow::follow;
+use crate::access::secret::check_password_file;
 use crate::documents;
 use crate::shell::{Failure, Kind, Result, Session, printable, unique};
 use edit::changed;
@@ -68,12 +71,21 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     };
     // A file that has the sign-in rules also confirms its ports.
     let confirms_ports = whole.as_ref().is_some_and(|it| it.has_auth);
-    let whole = whole.map(|Whole { mut spec, has_auth }| {
-        if let Some(present) = present.as_ref().filter(|_| !has_auth) {
-            spec.auth.clone_from(&present.spec.auth);
-        }
-        spec
-    });
+    let whole = whole.map(
+        |Whole {
+             mut spec,
+             has_auth,
+             has_ingress,
+         }| {
+            if let Some(present) = present.as_ref().filter(|_| !has_ingress) {
+                spec.ingress.clone_from(&present.spec.ingress);
+            }
+            if let Some(present) = present.as_ref().filter(|_| !has_auth) {
+                spec.auth.clone_from(&present.spec.auth);
+            }
+            spec
+        },
+    );
     let before = present.as_ref().map(|present| fields(&present.spec));
     let is_sourced = arguments
         .repository
@@ -97,6 +109,7 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
     let expect = arguments
         .expect
         .or(Some(present.as_ref().map_or(0, |present| present.modified)));
+    check_password_file(session, arguments.ingress.basic_auth.as_deref()).await?;
     let mut named = named_fields(&arguments);
     let named_ports = Vec::from_iter(arguments.publish.iter().map(|(port, _)| port.listen));
     let mut spec = changed(base, *arguments)?;
@@ -342,6 +355,8 @@ struct Whole {
     spec: Spec,
     /// If not, the app keeps its sign-in rules.
     has_auth: bool,
+    /// If not, the app keeps its ingress rules.
+    has_ingress: bool,
 }
 
 fn read(session: &mut Session<'_>, file: &std::path::Path) -> Result<Whole> {
@@ -364,6 +379,7 @@ fn read_declaration(session: &mut Session<'_>, file: &std::path::Path) -> Result
     }
     Ok(Whole {
         has_auth: !document.value["auth"].is_null(),
+        has_ingress: !document.value["ingress"].is_null(),
         spec: documents::read_as(&document)?,
     })
 }

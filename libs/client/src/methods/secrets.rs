@@ -1,8 +1,11 @@
 //! Secrets, for clients.
 
-use crate::endpoints::{SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE, SECRET_REVEAL};
+use crate::endpoints::{
+    SEALING_KEY_ROTATE, SECRET_LIST, SECRET_PUT, SECRET_REMOVE, SECRET_REVEAL, SECRET_USER_LIST,
+    SECRET_USER_PUT, SECRET_USER_REMOVE,
+};
 use crate::transport::{Answer, Client, Done, List, Paging};
-use crate::wire::secrets::{Revealed, Rotated, Secret, Value};
+use crate::wire::secrets::{Password, Revealed, Rotated, Secret, Users, Value};
 
 /// Secrets.
 impl Client {
@@ -31,6 +34,22 @@ impl Client {
     /// Deletes a secret.
     pub async fn secret_remove(&self, name: &str) -> Done {
         self.call(SECRET_REMOVE.with(&[&name])?).await
+    }
+
+    /// Lists the users in a secret that is a password file.
+    pub async fn secret_users(&self, name: &str) -> Answer<Users> {
+        self.read(SECRET_USER_LIST.with(&[&name])?).await
+    }
+
+    /// Adds a user to a password file, or changes the user's password. Creates the secret if it does not exist.
+    pub async fn secret_user_put(&self, name: &str, user: &str, password: String) -> Done {
+        let call = SECRET_USER_PUT.with(&[&name, &user])?;
+        self.call(call.json(&Password { password })).await
+    }
+
+    /// Removes a user from a password file.
+    pub async fn secret_user_remove(&self, name: &str, user: &str) -> Done {
+        self.call(SECRET_USER_REMOVE.with(&[&name, &user])?).await
     }
 
     /// Seals all secrets with a new key; returns its recovery key.

@@ -79,6 +79,32 @@ pub struct SecretName {
     pub name: String,
 }
 
+/// The users in a secret that is a password file.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[cfg_attr(not(feature = "exhaustive"), non_exhaustive)]
+#[schema(as = SecretUsers)]
+pub struct Users {
+    /// The names of the users.
+    pub users: Vec<String>,
+    /// The numbers of the lines that have no user with a supported hash.
+    pub invalid_lines: Vec<u64>,
+}
+
+/// The password of a user.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+#[schema(as = SecretUserPassword)]
+pub struct Password {
+    /// The password, of which only a bcrypt hash is stored. Maximum: 72 bytes.
+    pub password: String,
+}
+
+impl fmt::Debug for Password {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Password")
+    }
+}
+
 /// The key that decrypts the secrets of future backups.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Rotated {

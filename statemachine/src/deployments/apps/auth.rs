@@ -46,7 +46,7 @@ pub fn is_attribute(text: &str) -> bool {
     }
 }
 
-fn has_data(view: &dyn View, app: &Name, spec: &Spec) -> Result<bool, Fault> {
+pub(super) fn has_data(view: &dyn View, app: &Name, spec: &Spec) -> Result<bool, Fault> {
     Ok(data::get(view, spec.data_owner(app))?.is_some() || !addons::of_app(view, app)?.is_empty())
 }
 
@@ -76,7 +76,8 @@ pub fn deleted_services(view: &dyn View, group: &Name) -> Result<BTreeMap<Name, 
         for (app, rules) in RETAINED.list(view, &Range::all(), usize::MAX)? {
             // An app that only has a similar name left data of its own.
             if app.0.starts_with(&prefix) && data::get(view, &app)?.is_none() {
-                services.insert(app, !rules.is_empty());
+                let is_restricted = super::ingress::RETAINED.contains(view, &app)?;
+                services.insert(app, is_restricted || !rules.is_empty());
             }
         }
     }
@@ -105,10 +106,6 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     if spec.protocol == Protocol::Tcp && !spec.auth.is_empty() {
         return refuse("auth", "sign-in requires HTTP, but the app's protocol is `tcp`");
     }
-    let everywhere = Route {
-        host: String::new(),
-        path: "/".to_owned(),
-    };
     let mut bytes = 0;
     for (route, auth) in &spec.auth {
         check_route(route, route.host.is_empty())?;
@@ -118,7 +115,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
                 &format!("`{route}`: wildcards are not supported; a path already covers everything below it"),
             );
         }
-        if !route.host.is_empty() && !spec.auth.contains_key(&everywhere) {
+        if !route.host.is_empty() && !spec.auth.contains_key(&Route::everywhere()) {
             let rule = format!(
                 "the rule for `{route}` does not cover the app's built-in address, environments and previews; add a rule for `/`"
             );

@@ -2,15 +2,15 @@ use super::hosts::Hosts;
 use super::types::*;
 use super::validate::check_spec;
 use super::{
-    Event, Parent, Refusal, auth, claims, enforces_isolation, environment_name, family, groups, query,
-    resolve_previews,
+    Event, Parent, Refusal, auth, claims, enforces_isolation, environment_name, family, groups, ingress,
+    query, resolve_previews,
 };
 use crate::access::{self, Kind, Needs, Objects, Verb};
 use crate::compat::app_spec;
 use crate::core::{
     Accepted, Context, Decision, DiskEffect, Fault, Properties, Revision, Stop, View, check_label,
 };
-use crate::deployments::{addons, builds, data, instances, pushes, releases};
+use crate::deployments::{addons, agents, builds, data, instances, pushes, releases};
 use crate::log::system::{self, FEATURE_LEVEL_OLDEST};
 use crate::secrets;
 use serde::{Deserialize, Serialize};
@@ -206,7 +206,16 @@ fn decide_set(
     {
         spec.auth = rules;
     }
+    if before.as_ref().is_none_or(|app| !app.deleting) && spec.has_replicas() {
+        let retained = ingress::retained(view, name, &spec)?;
+        spec.inherit_access(&retained);
+        ingress::check(&spec).map_err(Stop::Refuse)?;
+    }
+    check_port_filter(view, stored, &spec)?;
     let hosts = Hosts::read(view)?;
+    if spec.delivery.parent.is_none() {
+        ingress::check_hosts(&hosts, stored, &spec).map_err(Stop::Refuse)?;
+    }
     let grants = access::grants_of_actor(view, ctx)?;
     let is_deleting = before.as_ref().is_some_and(|app| app.deleting);
     if enforces_isolation(view)? && spec.delivery.parent.is_none() && !is_deleting {
@@ -251,6 +260,22 @@ fn decide_set(
         ]
         .concat(),
     ))
+}
+
+/// An agent of 0.3.0 would leave the ports of a running replica open. The scheduler places no new replica there.
+fn check_port_filter(view: &dyn View, stored: Option<&Spec>, spec: &Spec) -> Result<(), Stop<Refusal>> {
+    if !spec.needs_port_filter() || stored.is_none_or(Spec::needs_port_filter) {
+        return Ok(());
+    }
+    match agents::list(view)?.iter().find(|(_, it)| it.predates_level_13()) {
+        Some((node, _)) => refuse(Refusal::Container {
+            field: "ingress".to_owned(),
+            rule: format!(
+                "agent {node} cannot apply `allow_from` to the app's ports; upgrade the agents first"
+            ),
+        }),
+        None => Ok(()),
+    }
 }
 
 /// Checks a declaration by itself, and beside those of other apps.

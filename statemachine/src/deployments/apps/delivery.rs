@@ -210,7 +210,7 @@ impl Spec {
         self.follows() || self.delivery.previews.is_some()
     }
 
-    /// As [`Spec::secrets`], with those of its environments and previews.
+    /// As [`Spec::secrets`], with those of its environments, previews and ingress rules.
     pub fn all_secrets(&self) -> impl Iterator<Item = (&str, &str)> {
         let Delivery {
             environments,
@@ -224,7 +224,8 @@ impl Spec {
         let others = others
             .flatten()
             .filter_map(|(variable, value)| Some((variable.as_str(), value.secret()?)));
-        self.secrets().chain(others)
+        let passwords = self.password_secrets().map(|secret| ("basic_auth", secret));
+        self.secrets().chain(others).chain(passwords)
     }
 
     /// Whether a branch is one that may have a preview: none of those that the app and its environments run.
@@ -280,6 +281,7 @@ impl Spec {
         spec.route_options.retain(|route, _| {
             route.host.is_empty() || environment.routes.iter().any(|it| it.host == route.host)
         });
+        spec.ingress = self.inherited_ingress(&environment.routes);
         spec.replicas = environment.replicas.unwrap_or(spec.replicas);
         spec.every_node &= environment.replicas.is_none();
         if let Some(replicas) = environment.replicas {

@@ -43,6 +43,7 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             release_routes(txn, name)?;
             let spec = APPS.expect(txn, name)?.spec;
             auth::retain(txn, name, &spec)?;
+            super::ingress::retain(txn, name, &spec)?;
             crate::deployments::addons::lapse_shares(txn, name)?;
             change(txn, ctx, name, |app| {
                 app.deleting = true;
@@ -69,6 +70,10 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
     }
     if auth::RETAINED.contains(txn, name)? && !auth::defers_rules(txn, spec)? {
         auth::RETAINED.delete(txn, name);
+    }
+    // An app that cannot take the restrictions now leaves them for when it can.
+    if super::ingress::RETAINED.contains(txn, name)? && !auth::defers_rules(txn, spec)? {
+        super::ingress::RETAINED.delete(txn, name);
     }
     for route in &spec.routes {
         ROUTES.put(txn, &(route.host.clone(), route.path.clone()), name);

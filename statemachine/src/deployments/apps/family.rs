@@ -168,6 +168,15 @@ fn declare(
                 ),
             });
         }
+        if was.is_none() && before.spec.is_restricted() && !spec.is_restricted() {
+            return refuse(Refusal::Member {
+                app: name.clone(),
+                reason: format!(
+                    "it would lose its allowed addresses or its password as an environment; restrict its parent, or run \
+                     `onward app set {name} --unset ingress`"
+                ),
+            });
+        }
         spec.paused = before.spec.paused;
     } else if let Some(rules) = super::auth::retained(view, name, &spec)? {
         // Its rules come from its parent, so it cannot inherit those of the deleted app.
@@ -176,7 +185,11 @@ fn declare(
             .parent
             .as_ref()
             .is_some_and(|parent| parent.branch.is_some());
-        if is_preview || (spec.auth.is_empty() && !rules.is_empty()) {
+        let was_restricted = !super::ingress::retained(view, name, &spec)?.is_empty();
+        if is_preview
+            || (spec.auth.is_empty() && !rules.is_empty())
+            || (was_restricted && !spec.is_restricted())
+        {
             let detail = if rules.is_empty() {
                 ""
             } else {

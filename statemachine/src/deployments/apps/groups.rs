@@ -167,6 +167,7 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     let of_replicas = [
         ("routes", !spec.routes.is_empty()),
         ("auth", !spec.auth.is_empty()),
+        ("ingress", !spec.ingress.is_empty()),
         ("ports", !spec.ports.is_empty()),
         ("jobs", !spec.jobs.is_empty()),
         ("before", spec.before.is_some()),

@@ -1,8 +1,8 @@
 //! Apps: the declaration of an application: its source, how it is built and run, its environment, routes and health
 //! check, and whether it should run at all.
 //!
-//! Owns the `apps`, `routes` and `retained auth` tables. A declaration changes nothing that runs: a [rollout](super::instances)
-//! takes a copy of it, so that what runs, what is declared and what ran before can differ and each be shown. Never holds
+//! Owns the `apps`, `routes`, `retained auth` and `retained restrictions` tables. A declaration changes nothing that runs: a
+//! [rollout](super::instances) takes a copy of it, so that what runs, what is declared and what ran before can differ and each be shown. Never holds
 //! secrets of a repository: a URL with credentials in it is refused.
 //!
 //! A route (host and path prefix) belongs to one app at a time, from the moment that it is declared. A deleted app
@@ -25,6 +25,7 @@ mod fields;
 mod groups;
 mod hosts;
 pub(crate) mod indexes;
+mod ingress;
 mod lineage;
 mod options;
 mod processes;
@@ -59,6 +60,10 @@ pub use fields::Effect;
 pub use groups::{GROUPS_FEATURE_LEVEL, Lifecycle, Restart, Service, data_owner, members};
 pub use hosts::host_refusal;
 pub(crate) use hosts::{foreign_owner, hosts_outside, own_routes};
+pub use ingress::{
+    Clients, IngressRule, IngressRules, Maintenance, PAGE_BYTES_MAX, RedirectTarget, access_rules,
+    port_clients,
+};
 pub use lineage::{BUILD_OWNER, Findings, ForeignBuild, Lineage, REBUILT};
 pub use options::{ContainerOptions, Content, HealthCommand, Mount};
 pub use processes::{Process, ProcessName, Procfile, check_procfile};

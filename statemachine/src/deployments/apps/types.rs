@@ -179,6 +179,7 @@ fields! {
         pub install: Option<String> => Build,
         /// See [`Spec::applies_manifest`].
         pub apply_manifest: Option<bool> => Live,
+        pub ingress: super::IngressRules => Live,
     }
 }
 
@@ -234,6 +235,7 @@ impl Spec {
             runtime: BTreeMap::new(),
             install: None,
             apply_manifest: None,
+            ingress: BTreeMap::new(),
         }
     }
 
@@ -413,6 +415,7 @@ pub(crate) const TABLES: Tables = &[
     &ROUTES,
     &super::indexes::USES,
     &super::auth::RETAINED,
+    &super::ingress::RETAINED,
     &crate::deployments::references::REFERENCES,
     &crate::deployments::CHANGED,
 ];

@@ -62,6 +62,7 @@ pub(super) fn check_spec(app: &Name, spec: &Spec, level: u32) -> Result<(), Refu
     scaling::check(spec)?;
     super::route_options::check(spec)?;
     super::auth::check(spec)?;
+    super::ingress::check(spec)?;
     let is_remote_repository = source.repository().is_some() && source.pushed_to().is_none();
     // Later levels also log in to registries with it.
     if spec.login_secret.is_some() && !is_remote_repository && level < crate::teams::TERMS_FEATURE_LEVEL {

@@ -11,11 +11,12 @@ use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The fields of a service's manifest that take effect without a deploy.
-const LIVE_FIELDS: [&str; 11] = [
+const LIVE_FIELDS: [&str; 12] = [
     "auth",
     "backup",
     "every_node",
     "hung_after_s",
+    "ingress",
     "log_requests",
     "placement",
     "ports",
@@ -561,6 +562,11 @@ fn roll_back(
             })
         {
             declared.auth.clone_from(&owner.auth);
+        }
+        for other in members.iter().map(|other| &other.row.spec) {
+            if other.is_restricted() && other.routes.iter().any(|route| spec.routes.contains(route)) {
+                declared.inherit_access(&other.ingress);
+            }
         }
         commands.push(restore(&member.app, &spec, &declared));
         let app = member.app.clone();

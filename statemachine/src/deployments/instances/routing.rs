@@ -5,14 +5,19 @@ use super::private::{PORTS, PrivatePorts};
 use super::scaling::is_asleep;
 use super::types::*;
 use super::wanted::running_as;
+use crate::compat;
 use crate::core::{Fault, NodeId, View};
 use crate::deployments::agents::kubernetes;
-use crate::deployments::apps::{self, App, Auth, Name, Probe, Route, RouteOptions, Scale};
+use crate::deployments::apps::{self, App, Auth, IngressRules, Name, Probe, Route, RouteOptions, Scale};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(
+    from = "compat::app_routes::AppRoutes",
+    into = "compat::app_routes::AppRoutes"
+)]
 pub struct AppRoutes {
     /// The active `web` replicas, without their routes.
     pub replicas: Vec<Active>,
@@ -34,6 +39,31 @@ pub struct AppRoutes {
     pub is_single: bool,
     /// The path of the health check of an app that may sleep.
     pub health_path: Option<String>,
+    pub ingress: IngressRules,
+}
+
+impl AppRoutes {
+    /// Whether visitors need a sign-in, a password or a certain address for some of the app.
+    pub fn is_protected(&self) -> bool {
+        !self.auth.is_empty() || self.ingress.values().any(apps::IngressRule::restricts)
+    }
+
+    /// For an agent of 0.3.0, which cannot apply ingress rules. It serves only the app's private name.
+    #[must_use]
+    pub fn withheld(&self) -> AppRoutes {
+        AppRoutes {
+            has_address: false,
+            // Declared routes stay, so that their requests do not reach the app with the next shorter prefix.
+            declared: &self.declared | &self.released,
+            released: BTreeSet::new(),
+            ingress: IngressRules::new(),
+            exposure: Exposure {
+                private: self.exposure.private,
+                ..Exposure::default()
+            },
+            ..self.clone()
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -64,6 +94,9 @@ pub struct Exposure {
     pub publish_at: Option<IpNet>,
     pub private: Option<PrivatePorts>,
     pub log_requests: bool,
+    /// Who may connect to the published ports; `None` for everybody. It follows from the ingress rules.
+    #[serde(skip)]
+    pub allow_from: Option<Vec<IpNet>>,
 }
 
 pub fn availability(
@@ -91,11 +124,13 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
         declared: spec.routes.iter().cloned().collect(),
         options: spec.route_options.clone(),
         auth: spec.auth.clone(),
+        ingress: spec.ingress.clone(),
         scale: spec.scale,
         is_single: spec.is_single(),
         ..AppRoutes::default()
     };
     routes.exposure.log_requests = spec.log_requests;
+    routes.exposure.allow_from = apps::port_clients(&spec.ingress);
     if app.running && !app.deleting {
         routes.exposure.private = PORTS.get(view, name)?;
         routes.exposure.published.clone_from(&spec.ports);

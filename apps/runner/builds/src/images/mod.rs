@@ -394,10 +394,13 @@ impl Images {
             .unwrap_or_default())
     }
 
+    pub async fn working_dir(&self, id: &str) -> Result<PathBuf, EngineError> {
+        Ok(Path::new("/").join(self.config(id).await?.working_dir.unwrap_or_default()))
+    }
+
     /// Writes a folder of an image into a tar archive, under the last component of its path.
     pub async fn export(&self, id: &str, folder: &str, archive: &Path) -> Result<(), BuildError> {
-        let home = self.config(id).await?.working_dir.filter(|home| !home.is_empty());
-        let path = Path::new(home.as_deref().unwrap_or("/")).join(folder);
+        let path = self.working_dir(id).await?.join(folder);
         match export(&self.engine, id, &path, (archive, u64::MAX)).await {
             Err(error) if error.is_missing() => Err(BuildError::Command {
                 how: format!(

@@ -1,7 +1,7 @@
 //! Looks up a site's file for a path, and each file's metadata: its type, its tag, and its compressed form.
 
 use super::Site;
-use super::file::{open, open_folder};
+use super::file::{is_missing, open, open_folder};
 use super::media_types;
 use super::respond::Accepted;
 use super::rules::{self, Rules};
@@ -9,7 +9,6 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http::StatusCode;
-use nix::errno::Errno;
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
 use std::fs::{File, Metadata};
@@ -59,7 +58,7 @@ pub(super) struct FileMetadata {
     /// Those of [`ENCODINGS`] that lie beside it.
     pub(super) encodings: Vec<(&'static str, &'static str)>,
     /// Whether it may be text in UTF-8. Other text says itself what it is in.
-    is_utf8: bool,
+    pub(super) is_utf8: bool,
 }
 
 /// What a client asks for.
@@ -210,22 +209,8 @@ impl Content {
     fn page(&self, path: &Path) -> io::Result<Option<Page>> {
         let file = match open(&self.root, path) {
             Ok(file) => file,
-            Err(error) => {
-                // Not a disk error or too many open files: the path is missing, leads outside, or is closed to this
-                // node.
-                let missing = error.raw_os_error().map(Errno::from_raw).is_some_and(|error| {
-                    matches!(
-                        error,
-                        Errno::ENOENT
-                            | Errno::ENOTDIR
-                            | Errno::ELOOP
-                            | Errno::EXDEV
-                            | Errno::EACCES
-                            | Errno::ENAMETOOLONG
-                    )
-                });
-                return if missing { Ok(None) } else { Err(error) };
-            }
+            Err(error) if is_missing(&error) => return Ok(None),
+            Err(error) => return Err(error),
         };
         let metadata = file.metadata()?;
         if !metadata.is_file() {
@@ -336,7 +321,7 @@ impl Content {
     }
 }
 
-fn is_hidden(path: &str) -> bool {
+pub(super) fn is_hidden(path: &str) -> bool {
     let is_dotted = |part: &str| part.starts_with('.') && part != WELL_KNOWN;
     path.contains('\0')
         || path.split('/').any(is_dotted)

@@ -27,7 +27,8 @@ pub(super) fn open(root: &OwnedFd, path: &Path) -> io::Result<File> {
     }
 }
 
-fn step_by_step(root: &OwnedFd, path: &Path) -> io::Result<File> {
+/// As [`open`], but follows no link.
+pub(super) fn step_by_step(root: &OwnedFd, path: &Path) -> io::Result<File> {
     let flags = OFlag::O_RDONLY | OFlag::O_CLOEXEC | OFlag::O_NONBLOCK | OFlag::O_NOFOLLOW;
     let mut at = root.try_clone()?;
     for part in path.components() {
@@ -37,6 +38,22 @@ fn step_by_step(root: &OwnedFd, path: &Path) -> io::Result<File> {
         at = openat(&at, part, flags, Mode::empty())?;
     }
     Ok(File::from(at))
+}
+
+/// Whether a path is missing, leads outside, or is closed to this node, as opposed to a disk error or too many open files.
+pub(super) fn is_missing(error: &io::Error) -> bool {
+    matches!(
+        error.raw_os_error().map(Errno::from_raw),
+        Some(
+            Errno::ENOENT
+                | Errno::ENOTDIR
+                | Errno::ELOOP
+                | Errno::EXDEV
+                | Errno::EACCES
+                | Errno::ENAMETOOLONG
+                | Errno::ENXIO
+        )
+    )
 }
 
 #[cfg(test)]

@@ -4,6 +4,7 @@
 //! folder of an instance says what it serves and where; a node that starts again listens there anew.
 
 mod content;
+pub mod directory;
 mod driver;
 mod file;
 mod media_types;

@@ -18,7 +18,7 @@ use tokio::io::{AsyncReadExt, AsyncSeekExt};
 use tokio::sync::Semaphore;
 use tokio_util::io::ReaderStream;
 
-type Body = UnsyncBoxBody<Bytes, io::Error>;
+pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// Browsers ask each time whether they still have the newest, which costs no body.
 const CACHED: HeaderValue = HeaderValue::from_static("public, max-age=0, must-revalidate");
@@ -116,7 +116,7 @@ impl Instance {
 #[derive(Clone)]
 struct Small;
 
-fn unreadable(error: &io::Error, path: &str) -> Response<Body> {
+pub(super) fn unreadable(error: &io::Error, path: &str) -> Response<Body> {
     tracing::warn!(%error, path, "cannot read a static site file");
     plain(
         StatusCode::INTERNAL_SERVER_ERROR,
@@ -201,11 +201,11 @@ async fn from_files(content: &Arc<Content>, mut request: Request<Incoming>) -> R
     response
 }
 
-fn full(bytes: Bytes) -> Body {
+pub(super) fn full(bytes: Bytes) -> Body {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-fn plain(status: StatusCode, text: &'static str) -> Response<Body> {
+pub(super) fn plain(status: StatusCode, text: &'static str) -> Response<Body> {
     let mut response = Response::new(full(Bytes::from_static(text.as_bytes())));
     *response.status_mut() = status;
     let headers = response.headers_mut();
@@ -227,7 +227,7 @@ fn moved(to: &str, query: Option<&str>, status: StatusCode) -> Response<Body> {
     response
 }
 
-async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
+pub(super) async fn send(page: Page, asked: &HeaderMap) -> Response<Body> {
     let gzip = page
         .known
         .gzip

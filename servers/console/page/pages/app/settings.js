@@ -1,8 +1,9 @@
-// An app's source, commands, limits, volumes and sign-in.
+// An app's source, commands, limits, volumes, sign-in and ingress rules.
 
 import { h } from "../../core/dom.js";
 import { ask } from "../../parts/dialog.js";
 import { button, code, facts, link, section } from "../../parts/widgets.js";
+import { INGRESS } from "./ingress.js";
 import { reviewChange } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
@@ -124,6 +125,7 @@ const GROUPS = [
       return { auth: { ...Object.fromEntries(others), ...(mode !== "off" && { "/": { mode, allow: linesOf(allow) } }) } };
     },
   },
+  ...INGRESS,
 ];
 
 /** @type {Tab} */

@@ -7,7 +7,7 @@
 use super::changes::differences;
 use crate::convert::{Convert, ConvertFrom};
 use crate::wire::Invalid;
-use crate::wire::latest::apps::Spec;
+use crate::wire::latest::apps::{IngressRule, Spec};
 use onward_api_client::yaml;
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::teams;
@@ -20,7 +20,7 @@ pub(super) type Fields = Map<String, Value>;
 pub(super) const VARIABLES: [[&str; 2]; 2] = [["env", "secrets"], ["build_env", "build_secrets"]];
 const COUNTS: [&str; 2] = ["replicas", "every_node"];
 /// Objects whose fields are merged one by one. Others, such as `health`, are replaced as a whole.
-const NESTED: [&str; 4] = ["processes", "environments", "previews", "push"];
+const NESTED: [&str; 5] = ["processes", "environments", "previews", "push", "ingress"];
 /// The push determines where the code comes from.
 const SOURCES: [&str; 3] = ["source", "image", "archive"];
 
@@ -108,6 +108,7 @@ pub(super) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         });
     };
     warnings.extend(keep_auth(stored, &mut last, &file));
+    warnings.extend(keep_restrictions(stored, &mut last, &file));
     let merged_by = |unchanged| {
         let mut fields = fields_of(&Spec::convert_from(stored.clone()));
         merge_fields(&mut fields, (&last, &file), "", unchanged);
@@ -163,6 +164,33 @@ fn keep_auth(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<St
     is_forgotten.then(|| "the app keeps its sign-in rules; to remove them, set `auth: {}`".to_owned())
 }
 
+/// As [`keep_auth`], for the allowed addresses and passwords of ingress rules.
+fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<String> {
+    let (mut before, now) = (nested(last, "", "ingress"), nested(file, "", "ingress"));
+    let mut kept = None;
+    for (route, rule) in &stored.ingress {
+        let key = route.to_string();
+        for (option, restricts, open) in [
+            ("allow_from", rule.limits_addresses(), "[any]"),
+            ("basic_auth", rule.password_secret().is_some(), "''"),
+        ] {
+            if restricts
+                && now.get(&key).is_none_or(|rule| rule[option].is_null())
+                && let Some(Value::Object(rule)) = before.get_mut(&key)
+                && rule.remove(option).is_some()
+            {
+                kept = Some(format!(
+                    "the app keeps `{option}` for `{key}`; to remove it, set `{option}: {open}`"
+                ));
+            }
+        }
+    }
+    if kept.is_some() {
+        last.insert("ingress".to_owned(), before.into());
+    }
+    kept
+}
+
 /// Merges a complete `spec` that was generated from a Compose file. Also returns warnings about settings that override the file.
 pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec<String>) {
     let mut fields = fields_of(&Spec::convert_from(stored.clone()));
@@ -176,7 +204,9 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
                 .filter(|(name, _)| file.contains_key(name)),
         );
     }
-    let kept_auth = keep_auth(stored, &mut last, file);
+    let kept_auth = keep_auth(stored, &mut last, file)
+        .into_iter()
+        .chain(keep_restrictions(stored, &mut last, file));
     fields.retain(|name, _| !SOURCES.contains(&name.as_str()));
     merge_fields(&mut fields, (&last, file), "", Unchanged::Reset);
     let mut overridden = Vec::new();
@@ -319,7 +349,8 @@ enum Rule {
 /// The rule for a field of the object at `prefix`, which is empty or ends with a dot.
 fn rule(prefix: &str, name: &str) -> Rule {
     match Vec::from_iter(prefix.split_terminator('.'))[..] {
-        ["processes" | "environments"] => Rule::Nested,
+        ["processes" | "environments" | "ingress"] => Rule::Nested,
+        ["ingress", ..] => Rule::FileWins,
         ["environments", _] if name == "processes" => Rule::Nested,
         ["environments", _, "processes"] => Rule::Count,
         [] if NESTED.contains(&name) => Rule::Nested,
@@ -335,6 +366,18 @@ fn object(fields: &Fields, name: &str) -> Fields {
         .and_then(Value::as_object)
         .cloned()
         .unwrap_or_default()
+}
+
+/// The object `name` of the fields at `prefix`, with its keys as the stored declaration has them.
+fn nested(fields: &Fields, prefix: &str, name: &str) -> Fields {
+    let object = object(fields, name);
+    if (prefix, name) != ("", "ingress") {
+        return object;
+    }
+    object
+        .into_iter()
+        .map(|(key, rule)| (IngressRule::normalize_key(&key), rule))
+        .collect()
 }
 
 fn put(fields: &mut Fields, name: &str, value: Option<Value>) {
@@ -353,7 +396,8 @@ enum Unchanged {
 
 fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: &str, unchanged: Unchanged) {
     let names = BTreeSet::from_iter(last.keys().chain(file.keys()));
-    let was_removed = current.is_empty() && prefix.matches('.').count() > 1;
+    let was_removed =
+        current.is_empty() && prefix.matches('.').count() > 1 && !prefix.starts_with("ingress.");
     let is_scaled = COUNTS
         .iter()
         .any(|name| count(current, prefix, name) != count(last, prefix, name));
@@ -374,12 +418,14 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
             }
             Rule::Count | Rule::Variables => {}
             // A process or an environment that the file drops is gone, even if it was scaled.
-            Rule::Nested if wanted.is_none() && !prefix.is_empty() => put(current, name, None),
+            Rule::Nested if wanted.is_none() && !matches!(prefix, "" | "ingress.") => {
+                put(current, name, None)
+            }
             Rule::Nested => {
                 let mut inner = object(current, name);
                 merge_fields(
                     &mut inner,
-                    (&object(last, name), &object(file, name)),
+                    (&nested(last, prefix, name), &nested(file, prefix, name)),
                     &format!("{prefix}{name}."),
                     unchanged,
                 );

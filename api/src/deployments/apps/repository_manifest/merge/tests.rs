@@ -169,3 +169,19 @@ fn other_documents_and_sources_are_ignored_with_a_warning() {
         (created().source, "y", 2)
     );
 }
+
+#[test]
+fn a_push_changes_only_the_ingress_options_of_its_file_and_never_drops_a_restriction() {
+    let everywhere = apps::Route::everywhere();
+    let mut stored = push(
+        &created(),
+        "{ingress: {/: {compress: true}, /admin/: {allow_from: [10.0.0.0/8]}}}",
+    );
+    stored.ingress.entry(everywhere.clone()).or_default().basic_auth = Some("users".to_owned());
+
+    let pushed = push(&stored, "{ingress: {/admin: {compress: false}}}");
+    assert_eq!(pushed.ingress[&everywhere].compress, None);
+    assert!(pushed.ingress.len() == 2 && pushed.ingress.values().all(apps::IngressRule::restricts));
+    let opened = push(&pushed, "{ingress: {/admin: {allow_from: [any]}}}");
+    assert_eq!(opened.ingress.values().filter(|rule| rule.restricts()).count(), 1);
+}

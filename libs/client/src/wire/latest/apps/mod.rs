@@ -2,6 +2,7 @@
 
 mod container;
 mod delivery;
+mod ingress;
 mod parts;
 mod scaling;
 mod spec;
@@ -13,6 +14,7 @@ use crate::wire::nodes::{Capacity, Offer};
 use crate::wire::rollouts::Serving;
 pub use container::*;
 pub use delivery::*;
+pub use ingress::*;
 pub use parts::*;
 pub use scaling::*;
 use serde::{Deserialize, Serialize};

@@ -3,6 +3,7 @@
 use super::AuthMode;
 use super::container::{Container, Service};
 use super::delivery::{Environment, Previews, Push};
+use super::ingress::IngressRule;
 use super::parts::{Auth, Backup, Instruction, Process, RouteOptions};
 use super::scaling::{JobOptions, Reserve, Scale};
 use crate::wire::{jobs, text};
@@ -247,6 +248,10 @@ pub struct Spec {
     /// `detect` is set. `onward app create --repository` and the first deploy of a directory set this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub apply_manifest: Option<bool>,
+    /// Allowed addresses, passwords, redirects, maintenance, headers and served directories, keyed by `HOST/PATH`, or by `/PATH`
+    /// to match all hosts. Changes take effect immediately.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub ingress: BTreeMap<String, IngressRule>,
 }
 
 /// The content of a file: either `text` or `secret`. Later versions may add fields.
@@ -356,6 +361,7 @@ impl Default for Spec {
             files: BTreeMap::new(),
             generate: BTreeMap::new(),
             apply_manifest: None,
+            ingress: BTreeMap::new(),
         }
     }
 }

@@ -1,0 +1,36 @@
+//! Compares the paths of requests with those of routes and rules.
+
+use percent_encoding::percent_decode_str;
+
+/// Whether a path prefix of whole segments covers a path.
+pub(crate) fn covers(prefix: &str, path: &str) -> bool {
+    match path.strip_prefix(prefix) {
+        Some(rest) => prefix.ends_with('/') || rest.is_empty() || rest.starts_with('/'),
+        None => false,
+    }
+}
+
+/// The path as the most lenient web framework reads it. `None` if it has dot segments, which browsers never send.
+pub(crate) fn canonical(path: &str) -> Option<String> {
+    let once = percent_decode_str(path).decode_utf8_lossy();
+    let decoded = percent_decode_str(&once).decode_utf8_lossy().to_lowercase();
+    let mut canonical = String::new();
+    for segment in decoded.split(['/', '\\']) {
+        match segment
+            .split([';', '?', '#', '\0'])
+            .next()
+            .unwrap_or_default()
+            .trim()
+        {
+            "" => {}
+            "." | ".." => return None,
+            name => canonical.extend(["/", name]),
+        }
+    }
+    // A static site serves `/a.html` and `/a/index.html` as `/a` too.
+    let page = canonical
+        .strip_suffix("/index.html")
+        .or(canonical.strip_suffix(".html"))
+        .unwrap_or(&canonical);
+    Some(if page.is_empty() { "/" } else { page }.to_owned())
+}
