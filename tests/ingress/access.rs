@@ -174,7 +174,7 @@ fn a_password_protects_apps_and_static_sites() {
         for user in ["alice", "carol", "dave"] {
             let cluster = &cluster;
             scope.spawn(move || {
-                with_input(cluster, &["secret", "user", "add", "users", user], "päss: word\n")
+                with_input(cluster, &["secret", "user", "add", "users", user], "päss: word\n");
             });
         }
     });

@@ -216,7 +216,7 @@ impl Ingress {
     fn swap(&self, retired: &mut Vec<Arc<Upstream>>, routing: &Routing) {
         let (domain, reach) = (self.domain(), &self.shared.reach);
         self.shared.table.send_modify(|table| {
-            retired.extend(Arc::make_mut(table).update(routing, domain, (reach.node(), &reach.meter)))
+            retired.extend(Arc::make_mut(table).update(routing, domain, (reach.node(), &reach.meter)));
         });
         let table = Arc::clone(&self.shared.table.borrow());
         self.shared.passwords.retain(|app| routing.apps.contains_key(app));

@@ -62,12 +62,9 @@ fn change(Off { app, place }: Off, change: MaintenanceChange) -> Box<Set> {
 }
 
 async fn on(session: &mut Session<'_>, arguments: On) -> Result {
+    let exempt = arguments.allow_from.iter().map(|it| it.trim().to_owned());
     let mut maintenance = Maintenance::default();
-    maintenance.allow_from = arguments
-        .allow_from
-        .iter()
-        .map(|it| it.trim().to_owned())
-        .collect();
+    maintenance.allow_from.extend(exempt);
     (maintenance.message, maintenance.retry_after_s) = (arguments.message, arguments.retry_after);
     let mut set = change(arguments.target, MaintenanceChange::On(maintenance));
     set.ingress.maintenance_page = arguments.page;

@@ -117,7 +117,7 @@ impl IngressFlags {
         }
         match self.maintenance.clone() {
             Some(MaintenanceChange::On(on)) => {
-                spec.ingress.entry(place.clone()).or_default().maintenance = Some(on)
+                spec.ingress.entry(place.clone()).or_default().maintenance = Some(on);
             }
             Some(MaintenanceChange::Off) => {
                 let rules = spec

@@ -200,7 +200,9 @@ pub(super) async fn set(session: &mut Session<'_>, arguments: Box<Set>) -> Resul
             revision: done.revision,
             age_ms: None,
         };
-        return follow(session, &app, queued, &wait).await.and(published);
+        return Box::pin(follow(session, &app, queued, &wait))
+            .await
+            .and(published);
     }
     if published.is_err() {
         session.output.message(&declared);

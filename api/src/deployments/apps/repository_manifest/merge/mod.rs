@@ -419,7 +419,7 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
             Rule::Count | Rule::Variables => {}
             // A process or an environment that the file drops is gone, even if it was scaled.
             Rule::Nested if wanted.is_none() && !matches!(prefix, "" | "ingress.") => {
-                put(current, name, None)
+                put(current, name, None);
             }
             Rule::Nested => {
                 let mut inner = object(current, name);
