@@ -116,6 +116,27 @@ fn only_allowed_addresses_get_in() {
         "new.test",
     ]);
     assert!(refusal.contains("no route with this host"), "{refusal}");
+    let refusal = cluster.refusal(&["domain", "remove", "shop", "shop.test"]);
+    assert!(refusal.contains("no route with this host"), "{refusal}");
+    told(
+        &cluster,
+        "app set blog --archive blog.tar.gz --run false --route shop.test/blog",
+    );
+    let refusal = cluster.refusal(&[
+        "app",
+        "set",
+        "shop",
+        "--for",
+        "/blog/drafts",
+        "--allow-from",
+        "10.0.0.0/8",
+    ]);
+    assert!(
+        refusal.contains("app `blog` serves `shop.test/blog`"),
+        "{refusal}"
+    );
+    told(&cluster, "app set blog --allow-from 10.0.0.0/8");
+    told(&cluster, "app delete blog --yes");
     // A manifest that does not mention the rules keeps them.
     let file = manifest(
         &cluster,
@@ -256,4 +277,20 @@ fn a_password_protects_apps_and_static_sites() {
         );
         responds(&cluster, "docs.test/", &[], &["401 Unauthorized"]);
     }
+
+    let staging = |host: &str| {
+        let environments = format!("environments: {{stage: {{routes: [{{host: {host}}}]}}}}");
+        manifest(
+            &cluster,
+            "docs",
+            &[
+                "static: .",
+                &environments,
+                "ingress: {stage.test: {basic_auth: users}}",
+            ],
+        )
+    };
+    cluster.ok(&["apply", "-f", &staging("stage.test")]);
+    let refusal = cluster.refusal(&["apply", "-f", &staging("renamed.test")]);
+    assert!(refusal.contains("no route with this host"), "{refusal}");
 }

@@ -155,9 +155,14 @@ async fn remove(session: &mut Session<'_>, Remove { name, yes }: Remove) -> Resu
 }
 
 async fn add_user(session: &mut Session<'_>, User { name, user }: User) -> Result {
-    if session.output.is_interactive() {
-        session.confirm_if_similar(Kind::Secret, &name).await?;
-    }
+    session.confirm_if_similar(Kind::Secret, &name).await?;
+    let change = match session.client.secret_users(&name).await {
+        Ok(file) if file.value.users.contains(&user) => {
+            format!("changed the password of `{user}` in secret `{name}`")
+        }
+        Err(error) if error.is_not_found() => format!("created secret `{name}` with user `{user}`"),
+        _ => format!("added user `{user}` to secret `{name}`"),
+    };
     let password = session.output.secret_value(&format!("password of `{user}`"))?;
     let password =
         String::from_utf8(password).map_err(|_| Failure::usage("the password must be UTF-8 text"))?;
@@ -165,7 +170,7 @@ async fn add_user(session: &mut Session<'_>, User { name, user }: User) -> Resul
     let done = session.client.secret_user_put(&name, &user, password).await?;
     session.output.done(&done, |done| {
         format!(
-            "saved user `{user}` in secret `{name}` at revision {}; it applies to apps with `--basic-auth {name}`",
+            "{change} at revision {}; it applies to apps with `--basic-auth {name}`",
             done.revision
         )
     })

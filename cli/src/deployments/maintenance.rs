@@ -66,11 +66,29 @@ async fn on(session: &mut Session<'_>, arguments: On) -> Result {
     let mut maintenance = Maintenance::default();
     maintenance.allow_from.extend(exempt);
     (maintenance.message, maintenance.retry_after_s) = (arguments.message, arguments.retry_after);
+    let state = match maintenance.allow_from.join(", ") {
+        nobody if nobody.is_empty() => "on, and no address is exempt".to_owned(),
+        exempt => format!("on, except for {exempt}"),
+    };
+    let notice = notice(&arguments.target, &state);
     let mut set = change(arguments.target, MaintenanceChange::On(maintenance));
     set.ingress.maintenance_page = arguments.page;
-    declare::set(session, set).await
+    declare::set(session, set).await?;
+    session.output.message(&notice);
+    Ok(())
 }
 
 async fn off(session: &mut Session<'_>, target: Off) -> Result {
-    declare::set(session, change(target, MaintenanceChange::Off)).await
+    let notice = notice(&target, "off");
+    declare::set(session, change(target, MaintenanceChange::Off)).await?;
+    session.output.message(&notice);
+    Ok(())
+}
+
+fn notice(Off { app, place }: &Off, state: &str) -> String {
+    let place = place
+        .as_ref()
+        .map(|place| format!(" for {place}"))
+        .unwrap_or_default();
+    format!("maintenance mode of app {app}{place} is {state}")
 }

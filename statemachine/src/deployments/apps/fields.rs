@@ -126,6 +126,11 @@ impl Spec {
                 || declared.workers.contains_key(name)
         });
         spec.lineage = Lineage::default();
+        let redirected = declared.routes.iter().filter(|route| declared.redirects(route));
+        spec.routes = Vec::from_iter(std::collections::BTreeSet::from_iter(
+            spec.routes.iter().chain(redirected).cloned(),
+        ));
+        spec.keep_restrictions_of(declared);
         spec
     }
 

@@ -3,7 +3,6 @@
 //! Texts that this file puts into refusals are frozen: see `compat::wording`.
 
 use super::container::refuse;
-use super::hosts::Hosts;
 use super::validate::check_route;
 use super::{Name, PATH_BYTES_MAX, Protocol, ROUTES_MAX, Refusal, Route, Spec, auth};
 use crate::core::{Fault, Table, Txn, View};
@@ -124,6 +123,15 @@ impl Clients {
     }
 
     fn check(&self) -> Result<(), String> {
+        // A mistyped prefix length, as in `192.0.2.0/2`, would admit a large part of the internet.
+        let mut networks = self.0.iter().filter_map(|entry| entry.parse::<IpNet>().ok());
+        if let Some(network) = networks.find(|it| *it != it.trunc()) {
+            return Err(format!(
+                "`{network}` is not the start of a network; write `{}` for the whole network, or `{}` for one address",
+                network.trunc(),
+                network.addr()
+            ));
+        }
         match self.0.iter().find(|it| *it != ANY && network(it).is_none()) {
             Some(entry) => Err(format!(
                 "cannot allow `{}`; expected an IP address, a network such as `10.0.0.0/8`, or `any`",
@@ -308,6 +316,16 @@ impl Spec {
         }
     }
 
+    /// For a rollback: the restrictions of the hosts that the app loses apply to all hosts instead.
+    pub(crate) fn keep_restrictions_of(&mut self, before: &Spec) {
+        for (route, rule) in &before.ingress {
+            if before.has_host(&route.host) && !self.has_host(&route.host) {
+                self.ingress.remove(route);
+                restrict_all_hosts(&mut self.ingress, route, rule.clone());
+            }
+        }
+    }
+
     /// Whether the ingress sends all requests of a route elsewhere.
     pub fn redirects(&self, route: &Route) -> bool {
         self.ingress
@@ -370,25 +388,6 @@ fn restrict_all_hosts(rules: &mut IngressRules, route: &Route, rule: IngressRule
     }
 }
 
-/// Refuses a rule that would have no effect, because its host is misspelled or was replaced by another one.
-pub(super) fn check_hosts(hosts: &Hosts<'_>, stored: Option<&Spec>, spec: &Spec) -> Result<(), Refusal> {
-    for (route, rule) in &spec.ingress {
-        let is_served =
-            route.host.is_empty() || spec.has_host(&route.host) || hosts.app_above(&route.host).is_some();
-        let is_unchanged = stored.is_some_and(|stored| {
-            let adds_host = spec.routes.iter().any(|it| !stored.has_host(&it.host));
-            stored.ingress.get(route) == Some(rule) && !(rule.restricts() && adds_host)
-        });
-        if !is_served && !is_unchanged {
-            let reason = format!(
-                "the rule for `{route}`: the app has no route with this host; correct the host, add the route, or remove the rule"
-            );
-            return refuse("ingress", &reason);
-        }
-    }
-    Ok(())
-}
-
 /// Retains the restrictions of an app that is being deleted, if its data remains.
 pub(super) fn retain(txn: &mut Txn<'_>, app: &Name, spec: &Spec) -> Result<(), Fault> {
     if spec.is_restricted() && spec.delivery.parent.is_none() && auth::has_data(txn, app, spec)? {
@@ -420,12 +419,31 @@ pub(super) fn check(spec: &Spec) -> Result<(), Refusal> {
     Ok(())
 }
 
+fn redirects_to_itself(rules: &IngressRules, start: &Route) -> bool {
+    let next = |route: &Route| {
+        let target = RedirectTarget::parse(rules.get(route)?.redirect.as_deref()?)?;
+        let host = target.authority.and_then(|it| it.split(':').next());
+        let next = Route {
+            host: host.unwrap_or(&route.host).to_ascii_lowercase(),
+            path: format!("/{}", target.path.trim_matches('/')),
+        };
+        // The ingress does not redirect a request that is already at its target.
+        (next != *route).then_some(next)
+    };
+    std::iter::successors(next(start), next)
+        .take(rules.len())
+        .any(|route| route == *start)
+}
+
 fn check_in_app(spec: &Spec, route: &Route, rule: &IngressRule) -> Result<(), String> {
     if route.path.contains('*') {
         return Err("wildcards are not supported; a path already covers everything below it".to_owned());
     }
     if route.path.split('/').any(|part| matches!(part, "." | "..")) {
         return Err("the path must not contain `.` or `..`".to_owned());
+    }
+    if redirects_to_itself(&spec.ingress, route) {
+        return Err("other redirects lead back to it".to_owned());
     }
     let covers_ports = *route == Route::everywhere() && rule.password_secret().is_none();
     if spec.protocol == Protocol::Tcp {
@@ -504,6 +522,7 @@ mod tests {
             ("/", json!({"allow_from": []}), "is empty"),
             ("/", json!({"allow_from": ["office"]}), "cannot allow `office`"),
             ("/", json!({"allow_from": ["any", "::1"]}), "cannot be combined"),
+            ("/", json!({"allow_from": ["192.0.2.0/2"]}), "write `192.0.0.0/2`"),
             ("/admin/*", password(), "wildcards"),
             ("/a/../b", password(), "must not contain"),
             ("/", json!({"redirect": "//example.com"}), "cannot redirect"),
@@ -521,10 +540,15 @@ mod tests {
             let text = refusal(&app(&[(place, rule)]));
             assert!(text.contains(expected), "{text}");
         }
+        let (there, back) = (
+            json!({"redirect": "b.example"}),
+            json!({"redirect": "https://a.example/"}),
+        );
+        assert!(refusal(&app(&[("a.example/", there), ("b.example/", back)])).contains("lead back"));
         let stripping = app(&[("/api", json!({"strip_prefix": true})), ("/admin", password())]);
         assert!(refusal(&stripping).contains("could bypass the rule for `/admin`"));
 
-        let mut published = app(&[("/", json!({"allow_from": ["10.1.2.3/8"]}))]);
+        let mut published = app(&[("/", json!({"allow_from": ["10.0.0.0/8"]}))]);
         published.ports.insert(8000, None);
         assert_eq!(check(&published), Ok(()));
         assert_eq!(
@@ -533,6 +557,27 @@ mod tests {
         );
         published.ingress = app(&[("/", password())]).ingress;
         assert!(refusal(&published).contains("port 8000 would bypass"));
+    }
+
+    #[test]
+    fn a_rollback_keeps_redirected_hosts_and_the_restrictions_of_a_host_that_it_removes() {
+        use serde_json::json;
+        let (office, redirect) = (
+            json!({"allow_from": ["10.0.0.0/8"]}),
+            json!({"redirect": "old.example"}),
+        );
+        let declared = app(&[
+            ("admin.example/", office.clone()),
+            ("shop.example/", redirect.clone()),
+        ]);
+        let mut released = app(&[]);
+        released.routes = vec![route("old.example/")];
+        let restored = released.to_declaration(&declared);
+        assert_eq!(restored.routes, [route("old.example/"), route("shop.example/")]);
+        assert_eq!(
+            restored.ingress,
+            app(&[("/", office), ("shop.example/", redirect)]).ingress
+        );
     }
 
     #[test]

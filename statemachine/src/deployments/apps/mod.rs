@@ -26,6 +26,7 @@ mod groups;
 mod hosts;
 pub(crate) mod indexes;
 mod ingress;
+mod ingress_scope;
 mod lineage;
 mod options;
 mod processes;

@@ -502,6 +502,7 @@ fn yield_routes<'a>(member: &Member, others: impl Iterator<Item = &'a Spec>) -> 
         let ports = &mut spec.container.options.udp_ports;
         ports.retain(|port, _| !other.container.options.udp_ports.contains_key(port));
     }
+    spec.keep_restrictions_of(&member.row.spec);
     (*spec != member.row.spec).then(|| {
         AnyCommand::Apps(apps::Command::Set {
             name: member.app.clone(),
