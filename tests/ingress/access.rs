@@ -278,6 +278,14 @@ fn a_password_protects_apps_and_static_sites() {
         responds(&cluster, "docs.test/", &[], &["401 Unauthorized"]);
     }
 
+    // The serving release keeps its host until the next deploy.
+    let renamed =
+        "kind: app\nname: docs\nspec: {archive: docs.tar.gz, static: ., routes: [{host: manual.test}],
+        ingress: {manual.test: {basic_auth: users}}}";
+    cluster.ok(&["apply", "-f", &cluster.file("renamed.yaml", renamed)]);
+    becomes(&cluster, "manual.test/", &[], &["503 Service"]);
+    responds(&cluster, "docs.test/", &[], &["401 Unauthorized"]);
+
     let staging = |host: &str| {
         let environments = format!("environments: {{stage: {{routes: [{{host: {host}}}]}}}}");
         manifest(

@@ -5,7 +5,7 @@ use crate::load::{Gauge, Meter};
 use crate::paths::covers;
 use crate::rates::Rate;
 use crate::routes::Routing;
-use crate::rules::{AppRules, Matched};
+use crate::rules::{AppRules, HostKind, Matched};
 use crate::sign_in::Rules;
 use crate::upstream::Upstream;
 use http::{HeaderMap, header};
@@ -255,12 +255,16 @@ impl Table {
 
     /// The ingress rules of the app that [`Table::find`] has found, if it has any.
     pub(crate) fn rules(&self, app: &Name, host: &str, path: &str) -> Option<Matched> {
+        let rules = self.apps.get(app)?.rules.clone()?;
+        let target = self.target(host, path);
         Some(Matched {
-            rules: self.apps.get(app)?.rules.clone()?,
-            is_built_in: self.named_by(host).as_ref() == Some(app),
-            route_bytes: self
-                .target(host, path)
-                .map_or(0, |it| it.path.trim_end_matches('/').len()),
+            rules,
+            host: match target {
+                _ if self.named_by(host).as_ref() == Some(app) => HostKind::BuiltIn,
+                Some(target) if target.declared => HostKind::Declared,
+                _ => HostKind::Former,
+            },
+            route_bytes: target.map_or(0, |it| it.path.trim_end_matches('/').len()),
         })
     }
 

@@ -42,10 +42,18 @@ struct Rule {
 /// The rules of the app that a request has matched.
 pub(crate) struct Matched {
     pub(crate) rules: Arc<AppRules>,
-    /// Whether the request is for `NAME.DOMAIN`.
-    pub(crate) is_built_in: bool,
+    pub(crate) host: HostKind,
     /// The length of the route's path, without a final slash.
     pub(crate) route_bytes: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum HostKind {
+    Declared,
+    /// `NAME.DOMAIN`.
+    BuiltIn,
+    /// Only the serving release still has it, as after a rollback or before the next deploy.
+    Former,
 }
 
 /// The rules, applied to one request.
@@ -173,11 +181,14 @@ impl<'a> RequestRules<'a> {
         Ok(binding)
     }
 
-    /// As [`RequestRules::binding`]. The built-in address leads to the same app as its other hosts, so it has all of their restrictions.
+    /// As [`RequestRules::binding`]. A host that was not declared leads to the same app as the others, so it has all of their
+    /// restrictions. A former host also loses its exemptions.
     fn restricting(&self, has_option: fn(&IngressRule) -> bool) -> Result<Vec<&'a Rule>, AmbiguousPath> {
+        let kind = self.matched.host;
         let others = self.matched.rules.restricted_hosts.iter().map(String::as_str);
-        let others = others.filter(|_| self.matched.is_built_in);
-        self.binding(others.chain([self.host]), has_option)
+        let others = others.filter(|_| kind != HostKind::Declared);
+        let any_host = (kind == HostKind::Former).then_some("");
+        self.binding(others.chain(any_host).chain([self.host]), has_option)
     }
 
     pub(crate) fn error_page(&self) -> Option<Bytes> {

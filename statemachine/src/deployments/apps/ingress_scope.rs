@@ -28,10 +28,13 @@ pub(super) fn check(
             !rule.restricts() || (before == rule && !changes_hosts(stored, spec, &route.host))
         });
         if !is_served && !may_stay {
-            return refuse(
-                route,
-                "the app has no route with this host; correct the host, add the route, or remove the rule",
-            );
+            let mut reason =
+                "the app has no route with this host; correct the host, or add the route".to_owned();
+            if before.is_some() {
+                reason +=
+                    &format!("; to remove the rule, run `onward app set {name} --unset ingress.{route}`");
+            }
+            return refuse(route, &reason);
         }
         let guards = |rule: &IngressRule| rule.restricts() || rule.maintenance.is_some();
         if guards(rule)

@@ -165,30 +165,54 @@ fn keep_auth(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<St
 }
 
 /// As [`keep_auth`], for the allowed addresses and passwords of ingress rules.
-fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<String> {
+fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Vec<String> {
     let (mut before, now) = (nested(last, "", "ingress"), nested(file, "", "ingress"));
-    let mut kept = None;
+    // Keeping a restriction without its exemptions would lock visitors out.
+    let keeps_all = stored.is_restricted() && !file.contains_key("ingress");
+    let mut warnings = Vec::new();
     for (route, rule) in &stored.ingress {
         let key = route.to_string();
+        let loses_host = has_host(last, &route.host) && !has_host(file, &route.host);
         for (option, restricts, open) in [
             ("allow_from", rule.limits_addresses(), "[any]"),
             ("basic_auth", rule.password_secret().is_some(), "''"),
         ] {
-            if restricts
-                && now.get(&key).is_none_or(|rule| rule[option].is_null())
-                && let Some(Value::Object(rule)) = before.get_mut(&key)
-                && rule.remove(option).is_some()
-            {
-                kept = Some(format!(
+            let Some(Value::Object(earlier)) = before.get_mut(&key) else {
+                continue;
+            };
+            let has_moved = now.iter().any(|(other, rule)| {
+                let host = other
+                    .find('/')
+                    .filter(|at| other[*at..] == route.path)
+                    .map(|at| &other[..at]);
+                host.is_some_and(|host| host.is_empty() || loses_host)
+                    && rule.get(option) == earlier.get(option)
+            });
+            let is_dropped = now.get(&key).is_none_or(|rule| rule[option].is_null()) && !has_moved;
+            if is_dropped && (restricts || keeps_all) && earlier.remove(option).is_some() && restricts {
+                warnings.push(format!(
                     "the app keeps `{option}` for `{key}`; to remove it, set `{option}: {open}`"
                 ));
             }
         }
     }
-    if kept.is_some() {
+    if !before.is_empty() {
         last.insert("ingress".to_owned(), before.into());
     }
-    kept
+    warnings
+}
+
+/// Whether a file gives the app or one of its environments a route with this host.
+fn has_host(file: &Fields, host: &str) -> bool {
+    let environments = object(file, "environments");
+    let lists = environments
+        .values()
+        .filter_map(|it| it.get("routes"))
+        .chain(file.get("routes"));
+    lists
+        .filter_map(Value::as_array)
+        .flatten()
+        .any(|route| route["host"] == host)
 }
 
 /// Merges a complete `spec` that was generated from a Compose file. Also returns warnings about settings that override the file.

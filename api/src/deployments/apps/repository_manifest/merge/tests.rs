@@ -185,3 +185,22 @@ fn a_push_changes_only_the_ingress_options_of_its_file_and_never_drops_a_restric
     let opened = push(&pushed, "{ingress: {/admin: {allow_from: [any]}}}");
     assert_eq!(opened.ingress.values().filter(|rule| rule.restricts()).count(), 1);
 }
+
+#[test]
+fn a_restriction_moves_with_its_host_and_keeps_its_exemptions() {
+    let keys = |spec: &apps::Spec| Vec::from_iter(spec.ingress.keys().map(ToString::to_string));
+    let staging = |host: &str| {
+        format!(
+            "{{environments: {{stage: {{routes: [{{host: {host}}}]}}}}, ingress: {{{host}: {{basic_auth: users}}}}}}"
+        )
+    };
+    let renamed = push(&push(&created(), &staging("old.test")), &staging("new.test"));
+    assert_eq!(keys(&renamed), ["new.test/"]);
+
+    let everywhere = push(
+        &renamed,
+        "{ingress: {/: {basic_auth: users}, /hook: {basic_auth: ''}}}",
+    );
+    assert_eq!(keys(&everywhere), ["/", "/hook"]);
+    assert_eq!(push(&everywhere, "{run: a}").ingress, everywhere.ingress);
+}
