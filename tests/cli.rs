@@ -275,6 +275,8 @@ fn every_list_has_items() {
         .filter_map(|line| line.strip_prefix("onward ")?.split_once(" list [OPTIONS]"));
     // These are arrays, as in earlier releases.
     let usages = usages.filter(|(group, _)| !["dns record", "kubernetes"].contains(group));
+    // This needs a secret, and `ingress::access` covers it.
+    let usages = usages.filter(|(group, _)| *group != "secret user");
     let lists = usages.map(|(group, rest)| {
         format!(
             "{group} list {}",

@@ -200,7 +200,7 @@ fn a_password_protects_apps_and_static_sites() {
         }
     });
     assert_eq!(
-        json(&cluster, "secret user list users")["users"],
+        json(&cluster, "secret user list users")["items"],
         serde_json::json!(["alice", "bob", "carol", "dave"])
     );
     told(&cluster, "app set shop --for /admin --basic-auth users");

@@ -64,7 +64,7 @@ fn each_deploy_of_a_directory_applies_the_file() {
 
     for (spec, reason) in [
         ("{rnu: x}", "onward.yaml: "),
-        ("{generate: {SHORT: 4}}", "16 to 255 digits"),
+        ("{generate: {SHORT: 4}}", "length from 16 to 255"),
         ("{files: {../x: {text: x}}}", "within the app's directory"),
         ("{runtime: {python: 2.10}}", "2.10"),
     ] {

@@ -223,8 +223,11 @@ fn a_database_in_the_working_directory_is_kept_with_a_warning() {
     eventually("an alarm names the file", || {
         alarms(&cluster).contains("notes.db")
     });
-    let kept = PathBuf::from(text(&copies(&cluster, "temporary")[0], "path"));
-    let mut replicas = fs::read_dir(kept).expect("a directory").flatten();
+    // The databases and the record of the other files are in two directories.
+    let kept = copies(&cluster, "temporary")
+        .into_iter()
+        .map(|it| text(&it, "path"));
+    let mut replicas = kept.flat_map(|path| fs::read_dir(path).expect("a directory").flatten());
     assert!(replicas.any(|it| {
         fs::read_to_string(it.path().join("app/notes.db")).is_ok_and(|text| text.trim() == written)
     }));

@@ -33,7 +33,7 @@ pub(super) fn list(vault: &Vault, view: &dyn View, name: &str) -> Result<Result<
         return Ok(Err(refusal.code().because(refusal.to_string())));
     };
     Ok(Ok(Users {
-        users: file.hashes.into_keys().collect(),
+        items: file.hashes.into_keys().collect(),
         invalid_lines: file.invalid_lines.into_iter().map(|it| it as u64).collect(),
     }))
 }

@@ -157,7 +157,7 @@ async fn remove(session: &mut Session<'_>, Remove { name, yes }: Remove) -> Resu
 async fn add_user(session: &mut Session<'_>, User { name, user }: User) -> Result {
     session.confirm_if_similar(Kind::Secret, &name).await?;
     let change = match session.client.secret_users(&name).await {
-        Ok(file) if file.value.users.contains(&user) => {
+        Ok(file) if file.value.items.contains(&user) => {
             format!("changed the password of `{user}` in secret `{name}`")
         }
         Err(error) if error.is_not_found() => format!("created secret `{name}` with user `{user}`"),
@@ -183,7 +183,7 @@ async fn list_users(session: &mut Session<'_>, Get { name }: Get) -> Result {
     }
     session.output.show(&file, |file| {
         let mut table = Table::new(&["USER"], &[]);
-        for user in &file.value.users {
+        for user in &file.value.items {
             table.push(vec![Cell::from(user)]);
         }
         table

@@ -203,12 +203,12 @@ pub(super) fn usual_cause(app: &Name, spec: &Spec, reason: &str) -> Option<Strin
     let has_addon = |kind: &str| spec.needs.iter().any(|it| it.starts_with(kind));
     Some(match find_cause(output, |name| spec.env.contains_key(name))? {
         Cause::MissingVariables(names) => {
-            let settings = String::from_iter(names.iter().map(|name| format!(" {name}=VALUE")));
+            let settings = Vec::from_iter(names.iter().map(|name| format!("{name}=VALUE"))).join(" ");
             let is_credential = |name: &String| ["KEY", "SECRET", "TOKEN", "PASS"].iter().any(|it| name.contains(it));
             let paths = if names.iter().all(is_credential) { "" } else { "; a path to keep can begin with '$DATA_DIR/'" };
             let noun = if names.len() == 1 { "variable" } else { "variables" };
             format!(
-                "the app seems to need the {noun} {}: run `onward env set {app}{settings} --no-deploy`, and deploy again{paths}",
+                "the app seems to need the {noun} {}: run `onward env set {app} {settings} --no-deploy`, and deploy again{paths}",
                 names.join(", ")
             )
         }

@@ -85,7 +85,7 @@ pub struct SecretName {
 #[schema(as = SecretUsers)]
 pub struct Users {
     /// The names of the users.
-    pub users: Vec<String>,
+    pub items: Vec<String>,
     /// The numbers of the lines that have no user with a supported hash.
     pub invalid_lines: Vec<u64>,
 }
