@@ -1,4 +1,4 @@
-//! Compares the paths of requests with those of routes and rules.
+//! Matches request paths against routes and rules.
 
 use percent_encoding::percent_decode_str;
 

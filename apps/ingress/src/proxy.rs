@@ -52,7 +52,7 @@ struct Routed {
     error_page: Option<Bytes>,
 }
 
-/// The path by which a request is routed. `OPTIONS *` is about the server as a whole: that of the host's root.
+/// The path by which a request is routed. `OPTIONS *` goes to the app at the host's root.
 fn routed_path(uri: &Uri) -> &str {
     Some(uri.path()).filter(|path| *path != "*").unwrap_or("/")
 }
@@ -309,7 +309,7 @@ impl Ingress {
         let mut is_retry = false;
         let mut busy = None;
         let mut _released = None;
-        // The head of the request before ingress rules changed it. Each attempt is routed and checked anew.
+        // The head of the request before ingress rules changed it. Each attempt is routed and checked again.
         let mut original: Option<(Uri, HeaderMap)> = None;
         loop {
             if let Some(head) = original.take() {

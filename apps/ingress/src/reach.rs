@@ -150,7 +150,7 @@ impl Reach {
         }
     }
 
-    /// Offers the directories of this node's instances to its own ingress, and to those of the other nodes.
+    /// Offers the directories of this node's instances to the ingresses of all nodes.
     pub fn serve_files(&self, serve: Serve) {
         self.members.serve(SERVED_FILES, Arc::clone(&serve));
         let _ = self.files.set(serve);

@@ -154,7 +154,7 @@ impl PortFilter {
             // A node that cannot run `nft` has no table.
             let _ = self.table.remove().await;
         } else {
-            // The priority is before that of the container runtime's address translation.
+            // This priority runs before the container runtime's address translation.
             let chain = format!(
                 "chain filter {{\ntype filter hook prerouting priority raw\n{}\n}}",
                 rules.join("\n")
