@@ -34,3 +34,25 @@ pub(crate) fn canonical(path: &str) -> Option<String> {
         .unwrap_or(&canonical);
     Some(if page.is_empty() { "/" } else { page }.to_owned())
 }
+
+/// The rules that a request must satisfy. `rules` has the narrowest first, each with its path as written and in canonical form.
+///
+/// That is the narrowest rule for the path as it is written. An app may read `/%41dmin` or `//admin` as `/admin`, so every narrower
+/// rule for the canonical path applies too.
+pub(crate) fn binding<'a, T>(
+    rules: impl IntoIterator<Item = (T, &'a str, &'a str)>,
+    path: &str,
+    canonical: &str,
+) -> Vec<T> {
+    let mut binding = Vec::new();
+    for (rule, prefix, canonical_prefix) in rules {
+        let is_literal = covers(prefix, path);
+        if is_literal || covers(canonical_prefix, canonical) {
+            binding.push(rule);
+        }
+        if is_literal {
+            break;
+        }
+    }
+    binding
+}

@@ -6,7 +6,7 @@ mod passwords;
 pub(crate) use guard::Origin;
 pub(crate) use passwords::Passwords;
 
-use crate::paths::{canonical, covers};
+use crate::paths::{self, canonical, covers};
 use bytes::Bytes;
 use http::{HeaderMap, HeaderName, HeaderValue};
 use ipnet::IpNet;
@@ -147,10 +147,7 @@ impl<'a> RequestRules<'a> {
         all.filter(|rule| rule.has_host(self.host) && covers(&rule.route.path, self.path))
     }
 
-    /// The rules with an option that a request must satisfy, on each of `hosts`.
-    ///
-    /// That is the narrowest one for the path as it is written. An app may read `/%41dmin` or `//admin` as `/admin`, so every
-    /// narrower one for the canonical path applies too.
+    /// The [binding](paths::binding) rules with an option, on each of `hosts`.
     fn binding(
         &self,
         hosts: impl IntoIterator<Item = &'a str>,
@@ -162,23 +159,18 @@ impl<'a> RequestRules<'a> {
         } else {
             String::new()
         };
-        let mut binding = Vec::new();
-        for host in hosts {
-            for rule in app
+        let on_host = |host| {
+            let rules = app
                 .rules
                 .iter()
-                .filter(|it| it.has_host(host) && has_option(&it.declared))
-            {
-                let is_literal = covers(&rule.route.path, self.path);
-                if is_literal || covers(&rule.canonical, &canonical) {
-                    binding.push(rule);
-                }
-                if is_literal {
-                    break;
-                }
-            }
-        }
-        Ok(binding)
+                .filter(|it| it.has_host(host) && has_option(&it.declared));
+            paths::binding(
+                rules.map(|it| (it, &*it.route.path, &*it.canonical)),
+                self.path,
+                &canonical,
+            )
+        };
+        Ok(hosts.into_iter().flat_map(on_host).collect())
     }
 
     /// As [`RequestRules::binding`]. A host that was not declared leads to the same app as the others, so it has all of their

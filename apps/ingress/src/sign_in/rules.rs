@@ -1,6 +1,6 @@
 //! Selects the `auth` rules that apply to a request.
 
-use crate::paths::{canonical, covers};
+use crate::paths::{binding, canonical, covers};
 use onward_statemachine::deployments::apps::{Auth, AuthMode, Route};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,10 +33,7 @@ impl Rules {
         Rules(rules)
     }
 
-    /// The mode and the `allow` list of each rule that a request must satisfy; `None` if the path is not acceptable.
-    ///
-    /// That is the narrowest rule for the path as it is written. An app may read `/%41dmin` or `//admin` as `/admin`, so
-    /// every narrower rule for the canonical path applies too.
+    /// The mode and the `allow` list of each [`binding`] rule; `None` if the path is not acceptable.
     pub(super) fn find(&self, host: &str, path: &str) -> Option<Vec<(AuthMode, &BTreeSet<String>)>> {
         let canonical = canonical(path)?;
         let for_host = || {
@@ -44,21 +41,19 @@ impl Rules {
                 .iter()
                 .filter(|(rule, _)| rule.route.host.is_empty() || rule.route.host == host)
         };
-        let mut found = Vec::new();
-        for (index, (rule, own)) in for_host().enumerate() {
-            let is_literal = covers(&rule.route.path, path);
-            if is_literal || covers(&rule.canonical, &canonical) {
+        let numbered = for_host()
+            .enumerate()
+            .map(|(index, (rule, own))| ((index, rule, own), &*rule.route.path, &*rule.canonical));
+        let found = binding(numbered, path, &canonical)
+            .into_iter()
+            .map(|(index, rule, own)| {
                 let wider = for_host()
                     .skip(index)
                     .filter(|(wider, _)| covers(&wider.route.path, &rule.route.path));
                 let mut lists = wider.map(|(_, allow)| allow);
-                found.push((rule.mode, lists.find(|allow| !allow.is_empty()).unwrap_or(own)));
-            }
-            if is_literal {
-                break;
-            }
-        }
-        Some(found)
+                (rule.mode, lists.find(|allow| !allow.is_empty()).unwrap_or(own))
+            });
+        Some(found.collect())
     }
 }
 

@@ -3,7 +3,7 @@ use super::types::*;
 use super::validate::check_spec;
 use super::{
     Event, Parent, Refusal, auth, claims, enforces_isolation, environment_name, family, groups, ingress,
-    ingress_scope, query, resolve_previews,
+    query, resolve_previews,
 };
 use crate::access::{self, Kind, Needs, Objects, Verb};
 use crate::compat::app_spec;
@@ -214,7 +214,7 @@ fn decide_set(
     check_port_filter(view, stored, &spec)?;
     let hosts = Hosts::read(view)?;
     if spec.delivery.parent.is_none() {
-        ingress_scope::check(view, &hosts, name, stored, &spec)?;
+        ingress::scope::check(view, &hosts, name, stored, &spec)?;
     }
     let grants = access::grants_of_actor(view, ctx)?;
     let is_deleting = before.as_ref().is_some_and(|app| app.deleting);

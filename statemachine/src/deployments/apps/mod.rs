@@ -26,7 +26,6 @@ mod groups;
 mod hosts;
 pub(crate) mod indexes;
 mod ingress;
-mod ingress_scope;
 mod lineage;
 mod options;
 mod processes;

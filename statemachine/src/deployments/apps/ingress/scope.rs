@@ -2,12 +2,12 @@
 //!
 //! Texts that this file puts into refusals are frozen: see `compat::wording`.
 
-use super::hosts::Hosts;
-use super::{IngressRule, Name, Refusal, Route, Spec, query};
 use crate::core::{Fault, Stop, View};
+use crate::deployments::apps::hosts::Hosts;
+use crate::deployments::apps::{IngressRule, Name, Refusal, Route, Spec, query};
 use std::collections::BTreeSet;
 
-pub(super) fn check(
+pub(in crate::deployments::apps) fn check(
     view: &dyn View,
     hosts: &Hosts<'_>,
     name: &Name,
