@@ -15,8 +15,10 @@ use crate::support::engine::Engine;
 use crate::support::secure::Secure;
 use crate::support::{Cluster, ONWARD, eventually, eventually_within, signal};
 use nix::sys::signal::Signal;
+use onward_runner_host::sock_diag::Socket;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::net::{SocketAddr, TcpStream};
 use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
@@ -108,6 +110,14 @@ fn psql(url: &str, statement: &str) -> String {
     said(&output.expect("psql runs")).trim().to_owned()
 }
 
+/// Whether the kernel, rather than the relay, passes a new connection to the database at this URL.
+fn is_direct(url: &str) -> bool {
+    let address = url.split(['@', '/']).find_map(|it| it.parse::<SocketAddr>().ok());
+    let address = address.expect("an address");
+    let client = TcpStream::connect(address).expect("the port is open");
+    Socket::find(address, client.local_addr().expect("an address")).is_none()
+}
+
 fn node_pid(cluster: &Cluster, node: u64) -> u32 {
     let agent = cluster.agents.iter().find(|agent| agent.id == node);
     agent.map_or_else(|| cluster.node(node).pid, |agent| agent.pid)
@@ -185,6 +195,10 @@ fn a_database_gets_replicas_and_hands_over_before_a_drain() {
         "shop",
         &format!("{CREATE}; INSERT INTO orders DEFAULT VALUES"),
     );
+    let name = service_app(&cluster, "shop");
+    let local = url(&cluster, &Member { name, node: 0 }, "DATABASE_URL");
+    eventually("the server's node routes directly", || is_direct(&local));
+    assert_eq!(psql(&local, "SELECT count(*) FROM orders"), "1");
     let refusal = cluster.refusal(&["addon", "set", "shop", "postgres", "--replicas", "2"]);
     assert!(refusal.contains("expected 1 or 3"), "{refusal}");
     told(&cluster, "addon set shop postgres --replicas 3");
@@ -221,9 +235,12 @@ fn a_database_gets_replicas_and_hands_over_before_a_drain() {
     let status = request("https://$ADDON_HOST:$ADDON_PATRONI_PORT/patroni");
     assert!(status.starts_with("failed with"), "{status}");
 
-    let writer = Writer::start(&cluster, &members[1]);
+    let local = url(&cluster, &members[0], "DATABASE_URL");
+    eventually("the primary's node routes directly", || is_direct(&local));
+    let writer = Writer::start(&cluster, &members[1]).with_reader(&cluster, &members[0]);
     told(&cluster, &format!("node drain {}", members[0].node));
     assert_ne!(with_role(&cluster, "primary"), members[..1]);
+    assert_eq!(psql(&local, "SELECT pg_is_in_recovery()"), "f");
     writer.finish("drain");
     let listed = json(&cluster, "addon members shop postgres");
     assert!(listed["addons"][0]["size_bytes"].is_u64(), "{listed}");

@@ -17,7 +17,7 @@ pub use remote::RemoteRunners;
 
 use config::DriverKind;
 use local_apps::LocalApps;
-use network::{Firewall, NameRedirection, PortFilter, TeamNetwork};
+use network::{DirectRoutes, Firewall, NameRedirection, PortFilter, TeamNetwork};
 use onward_node::{Apps, BoxFuture, Files, Listener, Live, Members, Tasks};
 use onward_runner::{Link, LocalIngress, Offline, Runner, Settings, TeamPolicy, instances_directory};
 use onward_runner_builds::Images;
@@ -82,6 +82,7 @@ pub struct AppHost {
     network: Arc<TeamNetwork>,
     port_filter: Arc<PortFilter>,
     cluster: Uuid,
+    node: NodeId,
     directory: PathBuf,
     local: Arc<LocalApps>,
     containers: ContainerDriver,
@@ -222,6 +223,7 @@ impl AppHost {
             registry_logins,
             store,
             cluster,
+            node,
             directory,
             containers,
             settings,
@@ -274,6 +276,11 @@ impl AppHost {
             gateways: self.containers.gateways(),
             is_active: self.containers.redirects_names(),
         };
+        let direct = DirectRoutes {
+            node: self.node,
+            network: Arc::clone(&self.network),
+            leases: ingress.reach().leases(),
+        };
         async move {
             let background = async {
                 tokio::join!(
@@ -282,6 +289,7 @@ impl AppHost {
                     Box::pin(network.run(isolates)),
                     Box::pin(names.run(&directory)),
                     Box::pin(port_filter.run()),
+                    Box::pin(direct.run(&directory)),
                 )
             };
             tokio::join!(

@@ -200,6 +200,10 @@ impl Reach {
         Arc::clone(&self.routes)
     }
 
+    pub fn leases(&self) -> Arc<Leases> {
+        Arc::clone(&self.leases)
+    }
+
     /// Renews the leases of database primaries, and ends the connections to former ones, for as long as it is polled.
     pub(crate) async fn watch_databases(&self) {
         let leases = Arc::clone(&self.leases).run(self.routes());

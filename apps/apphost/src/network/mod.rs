@@ -5,11 +5,13 @@
 //! a password or allowed addresses.
 
 mod datagrams;
+mod direct;
 mod firewall;
 mod names;
 mod nft;
 mod port_filter;
 
+pub(crate) use direct::DirectRoutes;
 pub(crate) use firewall::Firewall;
 pub(crate) use names::NameRedirection;
 pub(crate) use port_filter::PortFilter;
@@ -19,7 +21,7 @@ use ipnet::Ipv4Net;
 use onward_node::alarms::HostAlarm;
 use onward_node::{Live, Task};
 use onward_runner::{Assignment, CatalogEntry, Link, TeamPolicy};
-use onward_runner_host::socket_owner::socket_owner;
+use onward_runner_host::sock_diag::socket_owner;
 use onward_runner_host::user::{User, Users};
 use onward_servers_ingress::published::{Callers, name_addresses_of};
 use onward_servers_ingress::routes::{Routes, Routing};
@@ -85,6 +87,7 @@ enum Connection {
 /// Removes the tables of a node that has stopped. A node that cannot run `nft` has none.
 pub(crate) async fn remove_tables(directory: &Path) {
     let _ = Firewall::of_node(directory).remove().await;
+    let _ = direct::table(directory).remove().await;
     let _ = names::table(directory).remove().await;
     let _ = port_filter::table(directory).remove().await;
 }

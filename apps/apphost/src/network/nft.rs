@@ -23,6 +23,15 @@ impl Table {
         nft(&["--file", "-"], &script).await.map(drop)
     }
 
+    /// Empties some chains and sets, and adds `content`, in one transaction. Fails if the table is gone.
+    pub(super) async fn refill(&self, chains: &[&str], sets: &[String], content: &str) -> Result<(), String> {
+        let table = &self.0;
+        let mut script = String::from_iter(chains.iter().map(|it| format!("flush chain {table} {it}\n")));
+        script.extend(sets.iter().map(|it| format!("flush set {table} {it}\n")));
+        script += &format!("table {table} {{\n{content}\n}}\n");
+        nft(&["--file", "-"], &script).await.map(drop)
+    }
+
     pub(super) async fn remove(&self) -> Result<(), String> {
         nft(&["--file", "-"], &self.removal()).await.map(drop)
     }

@@ -1,6 +1,6 @@
 //! Holds back the responses of a primary while its node has no [lease](super::lease).
 
-use super::lease::Leases;
+use super::lease::{HOLD, Leases};
 use bytes::Bytes;
 use onward_node::BoxFuture;
 use onward_statemachine::deployments::apps::Name;
@@ -8,13 +8,9 @@ use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep};
-
-/// A connection outlasts an election among the servers.
-const TIMEOUT: Duration = Duration::from_secs(8);
 
 /// A connection to a primary on this node.
 pub(crate) struct Gate {
@@ -39,7 +35,7 @@ impl Gate {
 }
 
 async fn wait_for_lease(leases: Arc<Leases>, member: Name) -> io::Result<()> {
-    let deadline = Instant::now() + TIMEOUT;
+    let deadline = Instant::now() + HOLD;
     while !leases.admits(&member) {
         if Instant::now() > deadline {
             return Err(io::Error::other("the database may have another primary"));

@@ -25,6 +25,10 @@ pub const LEADER_SERVICE: &str = "database-leader-lease";
 const VALIDITY: Duration = Duration::from_millis(2500);
 /// How long a grantor honors a grant. The difference allows for clocks that run at different rates.
 pub const SILENCE: Duration = Duration::from_secs(3);
+/// How long responses are held without a lease before their connection is closed. It outlasts an election among the servers.
+pub const HOLD: Duration = Duration::from_secs(8);
+/// How far ahead the kernel is allowed to pass responses by itself. The rest of [`VALIDITY`] allows for late renewals.
+pub const DELEGATION_MAX: Duration = Duration::from_millis(1500);
 const RENEW_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(200);
@@ -90,6 +94,8 @@ struct Database {
     grants: BTreeMap<Grantor, Instant>,
     /// When this node's last grant to another one expires.
     granted_until: Instant,
+    /// Until when the kernel may pass the responses of a member on this node.
+    delegated_until: Instant,
     /// Since the last request of the primary's node. `None` before the first, because that node may not use a lease.
     quiet_ticks: Option<u128>,
 }
@@ -156,6 +162,19 @@ impl Leases {
             .any(|it| it.has_primary(member) && it.is_local(self.node) && it.has_lease(Instant::now()))
     }
 
+    /// Whether the kernel may pass the responses of a member until `end`. If so, this node grants no lease before then.
+    pub fn delegate(&self, member: &Name, end: Instant) -> bool {
+        let mut all = self.lock();
+        let found = all
+            .values_mut()
+            .find(|it| it.has_primary(member) && it.is_local(self.node));
+        let Some(database) = found.filter(|it| it.has_lease(Instant::now()) && it.has_lease(end)) else {
+            return false;
+        };
+        database.delegated_until = database.delegated_until.max(end);
+        true
+    }
+
     /// Whether a member is a primary whose node has stopped renewing its lease with this node.
     pub(crate) fn is_silent(&self, member: &Name) -> bool {
         let all = self.lock();
@@ -173,8 +192,12 @@ impl Leases {
         let Some(database) = found.filter(|it| it.others.is_some() && !it.is_local(self.node)) else {
             return false;
         };
-        database.granted_until = Instant::now() + SILENCE;
         database.quiet_ticks = Some(0);
+        let now = Instant::now();
+        if now < database.delegated_until {
+            return false;
+        }
+        database.granted_until = now + SILENCE;
         true
     }
 
@@ -221,8 +244,9 @@ impl Leases {
                 primary: None,
                 others: None,
                 grants: BTreeMap::new(),
-                // This node may have forgotten a grant.
+                // This node may have forgotten a grant, or a timer in the kernel.
                 granted_until: Instant::now() + SILENCE,
+                delegated_until: Instant::now() + DELEGATION_MAX,
                 quiet_ticks: None,
             });
             if database.primary != primary || !needs_lease {
@@ -299,10 +323,36 @@ mod tests {
                 others: Some(others.iter().copied().map(NodeId).collect()),
                 grants: grantors.iter().map(|it| (*it, now + VALIDITY)).collect(),
                 granted_until: if has_own_grant { now + SILENCE } else { now },
+                delegated_until: now,
                 quiet_ticks: None,
             };
             assert_eq!(database.has_lease(now), expected, "{others:?} {grantors:?}");
             assert!(!database.has_lease(now + VALIDITY));
         }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn no_lease_is_granted_while_the_kernel_may_pass_responses() {
+        let leases = Leases::new(NodeId(1), Arc::new(onward_node::testing::Alone));
+        let [service, old, new] = ["service", "old", "new"].map(|it| Name(it.to_owned()));
+        let now = Instant::now();
+        let database = Database {
+            primary: Some((old.clone(), NodeId(1))),
+            others: Some([NodeId(2), NodeId(3)].into()),
+            grants: [(Grantor::Leader, now + VALIDITY)].into(),
+            granted_until: now,
+            delegated_until: now,
+            quiet_ticks: None,
+        };
+        leases.lock().insert(service.clone(), database);
+        assert!(!leases.delegate(&old, now + VALIDITY));
+        assert!(leases.delegate(&old, now + DELEGATION_MAX));
+
+        leases.lock().get_mut(&service).unwrap().primary = Some((new.clone(), NodeId(2)));
+        assert!(!leases.delegate(&old, now + DELEGATION_MAX));
+        let renewal = Request::Renew(new);
+        assert!(!leases.respond(&renewal));
+        sleep(DELEGATION_MAX).await;
+        assert!(leases.respond(&renewal));
     }
 }

@@ -23,7 +23,7 @@ pub mod pipe;
 pub mod private_tmp;
 pub mod processes;
 pub mod snapshot;
-pub mod socket_owner;
+pub mod sock_diag;
 pub mod sockets;
 pub mod team_users;
 pub mod usage;
