@@ -1,5 +1,7 @@
 // The settings of an app that edit its ingress rules.
 
+import { button, code, rowButton, section, table } from "../../parts/widgets.js";
+
 /** @import { Group, Spec } from "./settings.js" */
 /** @typedef {Schemas["IngressRule"]} Rule */
 
@@ -33,105 +35,196 @@ const linesWith = ({ ingress = {} }, option) =>
     .join("\n");
 
 /**
- * Changes the rule for the whole app, and leaves the others as they are.
- * @param {Spec} spec
- * @param {Rule} changes
+ * The form in which the server stores the key of a rule.
+ * @param {string} text
  */
-const withRoot = ({ ingress = {} }, changes) => ({ ingress: { ...ingress, "/": { ...ingress["/"], ...changes } } });
+function keyOf(text) {
+  const [host, ...path] = text.replace(/^https?:\/\//, "").split("/");
+  return `${host.toLowerCase()}/${path.join("/").replace(/\/+$/, "")}`;
+}
 
-/** @param {Spec} spec @returns {Rule} */
-const rootOf = (spec) => spec.ingress?.["/"] ?? {};
+/**
+ * Options of one rule that are edited together. A narrow rule is one for a host or a path, which can override a wider one.
+ * @typedef {object} Options
+ * @property {string} title
+ * @property {(rule: Rule, isNarrow: boolean) => NonNullable<Form["fields"]>} fields
+ * @property {(values: Values, rule: Rule) => Rule} changes
+ */
 
-/** @type {Group[]} */
-export const INGRESS = [
+/**
+ * @param {string} label
+ * @param {boolean | null | undefined} value
+ * @param {boolean} isNarrow
+ */
+const toggle = (label, value, isNarrow) =>
+  isNarrow
+    ? { label, options: ["inherit", "yes", "no"], value: value ? "yes" : value === false ? "no" : "inherit" }
+    : { label, type: "checkbox", value: value ?? false };
+
+/** @param {boolean | string} value */
+const toggled = (value) => (value === "no" ? false : value === "yes" || value === true || undefined);
+
+/** @type {Options[]} */
+const OPTIONS = [
   {
     title: "Access",
-    fields: (spec) => ({
+    fields: (rule, isNarrow) => ({
       allowed: {
         label: "Allowed addresses",
         optional: true,
-        value: rootOf(spec).allow_from?.join(", "),
-        hint: "Such as `10.0.0.0/8, 203.0.113.7`. Rules for single hosts and paths stay as they are",
+        value: rule.allow_from?.join(", "),
+        hint: "Such as `10.0.0.0/8, 203.0.113.7`, or `any`",
       },
-      secret: {
-        label: "Password secret",
-        optional: true,
-        value: rootOf(spec).basic_auth,
-        hint: "A secret in `htpasswd` format",
-      },
+      secret: { label: "Password secret", optional: true, value: rule.basic_auth, hint: "A secret in `htpasswd` format" },
+      ...(isNarrow && { isOpen: { label: "Exempt from wider passwords", type: "checkbox", value: rule.basic_auth === "" } }),
     }),
-    changes: ({ allowed, secret }, spec) =>
-      withRoot(spec, { allow_from: allowed ? entriesOf(allowed) : undefined, basic_auth: secret || undefined }),
+    changes: ({ allowed, secret, isOpen }) => ({
+      allow_from: allowed ? entriesOf(allowed) : undefined,
+      basic_auth: secret || (isOpen ? "" : undefined),
+    }),
   },
   {
     title: "Maintenance",
-    fields: (spec) => ({
-      isOn: { label: "Show the maintenance page", type: "checkbox", value: Boolean(rootOf(spec).maintenance) },
-      message: { label: "Message", optional: true, value: rootOf(spec).maintenance?.message },
-      exempt: { label: "Exempt addresses", optional: true, value: rootOf(spec).maintenance?.allow_from?.join(", ") },
+    fields: ({ maintenance }) => ({
+      isOn: { label: "Show the maintenance page", type: "checkbox", value: Boolean(maintenance) },
+      message: { label: "Message", optional: true, value: maintenance?.message },
+      exempt: { label: "Exempt addresses", optional: true, value: maintenance?.allow_from?.join(", ") },
     }),
-    changes: ({ isOn, message, exempt }, spec) =>
-      withRoot(spec, {
-        maintenance: isOn
-          ? { ...rootOf(spec).maintenance, message: message || undefined, allow_from: entriesOf(exempt) }
-          : undefined,
-      }),
+    changes: ({ isOn, message, exempt }, { maintenance }) => ({
+      maintenance: isOn ? { ...maintenance, message: message || undefined, allow_from: entriesOf(exempt) } : undefined,
+    }),
   },
   {
-    title: "Redirects and files",
-    fields: (spec) => ({
-      redirects: {
-        label: "Redirects",
-        type: "text area",
-        optional: true,
-        value: linesWith(spec, "redirect"),
-        hint: "One `FROM=TO` per line, such as `www.example.com=example.com` or `/old=/new`",
-      },
-      served: {
-        label: "Served directories",
-        type: "text area",
-        optional: true,
-        value: linesWith(spec, "serve"),
-        hint: "One `/PATH=DIRECTORY` per line, such as `/media=media`",
-      },
+    title: "Pages",
+    fields: (rule) => ({
+      maintenancePage: { label: "Maintenance page (HTML)", type: "text area", optional: true, value: rule.maintenance_page },
+      errorPage: { label: "Error page (HTML)", type: "text area", optional: true, value: rule.error_page },
     }),
-    changes({ redirects, served }, { ingress = {} }) {
-      /** @param {Record<string, string>} pairs */
-      const byPlace = (pairs) =>
-        Object.fromEntries(Object.entries(pairs).map(([place, value]) => [place.includes("/") ? place : `${place}/`, value]));
-      const targets = byPlace(pairsOf(redirects, "=", "FROM=TO"));
-      const directories = byPlace(pairsOf(served, "=", "/PATH=DIRECTORY"));
-      const rules = Object.keys({ ...ingress, ...targets, ...directories }).map((place) => {
-        const [rule = {}, redirect, serve] = [ingress[place], targets[place], directories[place]];
-        const redirect_status = redirect ? rule.redirect_status : undefined;
-        const serve_active = serve === rule.serve ? rule.serve_active : undefined;
-        return [place, { ...rule, redirect, redirect_status, serve, serve_active }];
-      });
-      return { ingress: Object.fromEntries(rules) };
-    },
+    changes: ({ maintenancePage, errorPage }) => ({
+      maintenance_page: maintenancePage || undefined,
+      error_page: errorPage || undefined,
+    }),
   },
   {
     title: "Responses",
-    fields: (spec) => ({
-      compress: { label: "Compress text", type: "checkbox", value: rootOf(spec).compress ?? false },
-      strip: { label: "Strip the route's path prefix", type: "checkbox", value: rootOf(spec).strip_prefix ?? false },
+    fields: (rule, isNarrow) => ({
+      compress: toggle("Compress text", rule.compress, isNarrow),
+      strip: toggle("Strip the path prefix", rule.strip_prefix, isNarrow),
       set: {
         label: "Headers to set",
         type: "text area",
         optional: true,
-        value: Object.entries(rootOf(spec).headers ?? {})
+        value: Object.entries(rule.headers ?? {})
           .map((pair) => pair.join(": "))
           .join("\n"),
         hint: "One `NAME: VALUE` per line",
       },
-      removed: { label: "Headers to remove", optional: true, value: rootOf(spec).remove_headers?.join(", ") },
+      removed: { label: "Headers to remove", optional: true, value: rule.remove_headers?.join(", ") },
     }),
-    changes: ({ compress, strip, set, removed }, spec) =>
-      withRoot(spec, {
-        compress: compress || undefined,
-        strip_prefix: strip || undefined,
-        headers: pairsOf(set, ":", "NAME: VALUE"),
-        remove_headers: entriesOf(removed),
-      }),
+    changes: ({ compress, strip, set, removed }) => ({
+      compress: toggled(compress),
+      strip_prefix: toggled(strip),
+      headers: pairsOf(set, ":", "NAME: VALUE"),
+      remove_headers: entriesOf(removed),
+    }),
   },
 ];
+
+/**
+ * The group that edits some options of one rule, and leaves everything else as it is.
+ * @param {string} title
+ * @param {string} key
+ * @param {Options[]} options
+ * @returns {Group}
+ */
+const groupOf = (title, key, options) => ({
+  title,
+  fields: ({ ingress = {} }) => Object.assign({}, ...options.map(({ fields }) => fields(ingress[key] ?? {}, key !== "/"))),
+  changes(values, { ingress = {} }) {
+    const rule = ingress[key] ?? {};
+    return { ingress: { ...ingress, [key]: Object.assign({}, rule, ...options.map(({ changes }) => changes(values, rule))) } };
+  },
+});
+
+/** @type {Group} */
+const REDIRECTS_AND_FILES = {
+  title: "Redirects and files",
+  fields: (spec) => ({
+    redirects: {
+      label: "Redirects",
+      type: "text area",
+      optional: true,
+      value: linesWith(spec, "redirect"),
+      hint: "One `FROM=TO` per line, such as `www.example.com=example.com` or `/old=/new`",
+    },
+    served: {
+      label: "Served directories",
+      type: "text area",
+      optional: true,
+      value: linesWith(spec, "serve"),
+      hint: "One `/PATH=DIRECTORY` per line, such as `/media=media`",
+    },
+  }),
+  changes({ redirects, served }, { ingress = {} }) {
+    /** @param {Record<string, string>} pairs */
+    const byPlace = (pairs) => Object.fromEntries(Object.entries(pairs).map(([place, value]) => [keyOf(place), value]));
+    const targets = byPlace(pairsOf(redirects, "=", "FROM=TO"));
+    const directories = byPlace(pairsOf(served, "=", "/PATH=DIRECTORY"));
+    const rules = Object.keys({ ...ingress, ...targets, ...directories }).map((place) => {
+      const [rule = {}, redirect, serve] = [ingress[place], targets[place], directories[place]];
+      const redirect_status = redirect ? rule.redirect_status : undefined;
+      const serve_active = serve === rule.serve ? rule.serve_active : undefined;
+      return [place, { ...rule, redirect, redirect_status, serve, serve_active }];
+    });
+    return { ingress: Object.fromEntries(rules) };
+  },
+};
+
+/** @type {Group} */
+const NEW_RULE = {
+  title: "New rule",
+  fields: (spec) => ({
+    place: { label: "Host or path", hint: "Such as `/admin`, `staging.example.com` or `example.com/api`" },
+    ...groupOf("", "", OPTIONS).fields(spec),
+  }),
+  changes(values, spec) {
+    const key = keyOf(values.place);
+    if (key === "/" || spec.ingress?.[key]) throw new Error(`The rule for \`${key}\` exists; edit it instead`);
+    return groupOf("", key, OPTIONS).changes(values, spec);
+  },
+};
+
+/** The options for the whole app. */
+export const INGRESS = [...OPTIONS.map((options) => groupOf(options.title, "/", [options])), REDIRECTS_AND_FILES];
+
+/**
+ * The rules for single hosts and paths.
+ * @param {Spec} spec
+ * @param {((group: Group) => void) | false} edit False if the reader may not change them.
+ */
+export function narrowRules({ ingress = {} }, edit) {
+  /** @param {string} key @returns {Group} */
+  const removal = (key) => ({
+    title: `Remove the rule for ${key}`,
+    fields: () => ({}),
+    changes: (_, spec) => ({
+      ingress: Object.fromEntries(Object.entries(spec.ingress ?? {}).filter(([other]) => other !== key)),
+    }),
+  });
+  return section(
+    "Rules for hosts and paths",
+    table(
+      Object.keys(ingress).filter((key) => key !== "/"),
+      {
+        "Host or path": (/** @type {string} */ key) => code(key),
+        Options: (/** @type {string} */ key) => Object.keys(ingress[key]).join(", ").replaceAll("_", " "),
+        actions: (/** @type {string} */ key) =>
+          edit && [
+            rowButton("Edit", key, () => edit(groupOf(`Rule for ${key}`, key, OPTIONS))),
+            rowButton("Remove", key, () => edit(removal(key))),
+          ],
+      },
+    ),
+    edit && button("Add a rule", () => edit(NEW_RULE)),
+  );
+}

@@ -3,7 +3,7 @@
 import { h } from "../../core/dom.js";
 import { ask } from "../../parts/dialog.js";
 import { button, code, facts, link, section } from "../../parts/widgets.js";
-import { INGRESS } from "./ingress.js";
+import { INGRESS, narrowRules } from "./ingress.js";
 import { reviewChange } from "./rollouts.js";
 
 /** @import { Tab } from "./index.js" */
@@ -16,6 +16,9 @@ import { reviewChange } from "./rollouts.js";
  * @property {(spec: Spec) => NonNullable<Form["fields"]>} fields
  * @property {(values: Values, spec: Spec) => Partial<Spec>} changes
  */
+
+/** The maximum length of a value outside its form. A page can have thousands of characters. */
+const SHOWN_MAX = 500;
 
 /** @param {string} text */
 const orNothing = (text) => text || undefined;
@@ -141,7 +144,11 @@ export async function settingsTab({ app, may }) {
       review: (values) => reviewChange(app.name, (spec) => changes(values, spec)),
     });
   /** @param {unknown} value */
-  const shown = (value) => (typeof value === "boolean" ? (value ? "yes" : "no") : value ? code(String(value)) : "not set");
+  function shown(value) {
+    if (typeof value === "boolean") return value ? "yes" : "no";
+    const text = String(value || "");
+    return text ? code(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text) : "not set";
+  }
   return () => [
     app.parent && h("p.quiet", "The settings are those of ", link("app", app.parent), "."),
     groups.map((group) =>
@@ -151,5 +158,6 @@ export async function settingsTab({ app, may }) {
         may && !app.parent && button(`Edit ${group.title.toLowerCase()}`, () => edit(group)),
       ),
     ),
+    narrowRules(app.spec, may && !app.parent && edit),
   ];
 }

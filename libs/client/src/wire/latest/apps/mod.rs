@@ -452,6 +452,15 @@ impl App {
             None if !self.spec.services.is_empty() && serving.rollout.is_some() => ("rolling out", Changing),
             None if !self.spec.services.is_empty() && serving.release.is_some() => ("group", Healthy),
             None if self.completed => ("completed", Healthy),
+            None if serving.release.is_some()
+                && self
+                    .spec
+                    .ingress
+                    .get("/")
+                    .is_some_and(|it| it.maintenance.is_some()) =>
+            {
+                ("in maintenance", Inactive)
+            }
             None if self.spec.service.as_ref().is_some_and(|it| it.one_off)
                 && serving.release.is_some()
                 && serving.rollout.is_none() =>
