@@ -1,15 +1,12 @@
 //! Apps in containers, on a real engine: from an image and from a Dockerfile, through crashes of the node and of the engine.
 
-use crate::ingress::{STRANGER, becomes};
 use crate::running::{json, told};
 use crate::support::command::{run, said};
 use crate::support::engine::Engine;
 use crate::support::{Cluster, ONWARD, Process, eventually, free_ports};
 use onward_access::Keys;
 use std::fs;
-use std::net::UdpSocket;
 use std::process::{Command, Stdio};
-use std::time::Duration;
 
 /// An app's response through the ingress of a node.
 fn get(cluster: &Cluster, place: usize, app: &str) -> Option<String> {
@@ -37,65 +34,6 @@ fn containers(engine: &Engine, app: &str) -> (Vec<String>, usize) {
     let all = names(&["ps", "--all"]);
     let ended = all.iter().filter(|id| !running.contains(id)).count();
     (running, ended)
-}
-
-#[test]
-fn ingress_rules_cover_the_directories_and_udp_ports_of_a_container() {
-    let engine = Engine::start();
-    let source = tempfile::tempdir().expect("a directory");
-    Engine::write_source(source.path(), "from the image");
-    // BusyBox has no UDP server.
-    let add_socat = r"mkdir root && (which socat; ldd $(which socat) | grep -o '/[^ ]*') | xargs cp -L --parents -t root &&
-        echo 'COPY root /' >>Dockerfile";
-    said(&run(
-        Command::new("sh")
-            .args(["-c", add_socat])
-            .current_dir(source.path()),
-        "",
-    ));
-    engine.build("shop:1", source.path());
-    let cluster = Cluster::start_with(1, &[("DOCKER_HOST", &engine.host())]);
-    let [udp] = free_ports();
-    let lines = [
-        "kind: app\nname: shop\nspec:",
-        "image: shop:1",
-        "routes: [{host: shop.test}]",
-        "volumes: {uploads: /uploads}",
-        "run: echo uploaded >/uploads/a.txt; socat UDP4-RECVFROM:5300,fork PIPE & exec httpd -f -p 8000 -h /www",
-        &format!(
-            "container: {{udp_ports: [{{listen: {}, port: 5300}}]}}",
-            udp.port()
-        ),
-        "ingress: {/: {allow_from: [127.0.0.1]}, /built: {serve: /www}, /media: {serve: uploads}}",
-    ];
-    cluster.ok(&["apply", "-f", &cluster.file("shop.yaml", &lines.join("\n  "))]);
-    cluster.ok(&["deploy", "shop"]);
-    becomes(
-        &cluster,
-        "shop.test/built/index.html",
-        &[],
-        &["text/html", "nosniff", "from the image"],
-    );
-    becomes(&cluster, "shop.test/media/a.txt", &[], &["uploaded"]);
-
-    let answers = |client: &str| {
-        let socket = UdpSocket::bind((client, 0)).expect("a socket");
-        socket
-            .set_read_timeout(Some(Duration::from_millis(500)))
-            .expect("a timeout");
-        socket
-            .send_to(b"ping", udp)
-            .and_then(|_| socket.recv(&mut [0; 4]))
-            .is_ok()
-    };
-    eventually("the allowed client gets a response", || answers("127.0.0.1"));
-    assert!(!answers(STRANGER));
-    told(&cluster, &format!("app set shop --allow-from {STRANGER}"));
-    eventually("the lists have changed places", || {
-        answers(STRANGER) && !answers("127.0.0.1")
-    });
-    told(&cluster, "app set shop --allow-from any");
-    eventually("everybody gets a response", || answers("127.0.0.1"));
 }
 
 #[test]

@@ -320,11 +320,19 @@ backup:
 
 /// Lets an agent of this release build, run, back up and restore an app for a new server.
 fn serve_with_an_agent_of(release: &str) -> (Cluster, agents::OwnAgent) {
+    use crate::ingress::curl;
     use crate::running::{RUN, Source, answers, ask, declare, home, json, told};
     let cluster = Cluster::start_with_keys(1);
     let dir = cluster.agent_dir("old");
     let released = unpack(release, &dir);
-    let token = cluster.join_token(&["--builder"]);
+    let [ingress] = crate::support::free_ports();
+    let config = std::fs::read_to_string(dir.join("onward.toml")).expect("readable");
+    std::fs::write(
+        dir.join("onward.toml"),
+        format!("{config}[ingress]\nlisten = \"{ingress}\"\n"),
+    )
+    .expect("writable");
+    let token = cluster.join_token(&["--builder", "--ingress"]);
     said(&agents::join_with(
         &released,
         &dir,
@@ -359,6 +367,20 @@ fn serve_with_an_agent_of(release: &str) -> (Cluster, agents::OwnAgent) {
     answers(&cluster, "web/kept", "monday");
     told(&cluster, "logs web");
     assert_eq!(json(&cluster, "alarm list")["critical"], 0);
+
+    // The agent cannot enforce ingress rules, so only the server serves the app.
+    let (at_agent, at_server) = (ingress.to_string(), &cluster.nodes[0].ingress);
+    let responds = |ingress: &str, host: &str, status: &str| {
+        eventually(&format!("{host} gets {status} at {ingress}"), || {
+            curl(ingress, host, &[]).starts_with(&format!("HTTP/1.1 {status}"))
+        });
+    };
+    responds(&at_agent, "web.test", "200");
+    told(&cluster, "app set web --for /admin --allow-from 192.0.2.1");
+    responds(at_server, "web.test/admin", "403");
+    responds(at_server, "web.test", "200");
+    responds(&at_agent, "web.test/admin", "503");
+    responds(&at_agent, "web.apps.onward.internal/admin", "404");
     (cluster, agent)
 }
 

@@ -6,7 +6,7 @@ use crate::support::engine::Engine;
 use crate::support::machine::refused;
 use crate::support::secure::Secure;
 use crate::support::{Process, eventually};
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 
 /// The private address of an app, and the address of its replica.
 pub(super) fn addresses(site: &Secure, app: &str) -> [String; 2] {
@@ -84,6 +84,21 @@ while True: print(s.recv(9).decode(), flush=True)' >/tmp/heard";
         status.contains("team `blue` connects to app `red-app`")
             && status.contains("team `blue` connects directly")
     });
+
+    // A proxy on this machine is trusted, but an app is not.
+    site.ok(&words("app set blue-app --allow-from 192.0.2.1"), "");
+    let request = format!(
+        "curl -s --noproxy '*' -o /dev/null -w '%{{http_code}}' -H 'Host: blue-app.apps.onward.internal' \
+         -H 'X-Forwarded-For: 192.0.2.1' http://{}/",
+        site.text("/nodes/0/ingress")
+    );
+    eventually("the app cannot forward an address", || {
+        printed(&exec(&site, "red-app", &["sh", "-c", &request], "")) == "403"
+    });
+    assert_eq!(
+        printed(&run(Command::new("sh").args(["-c", &request]), "")),
+        "200"
+    );
 }
 
 #[test]

@@ -230,6 +230,13 @@ fn certificates_are_issued_in_each_way_and_outlive_their_authority() {
     );
     assert!(!told(&cluster, "dns zone export shop.test").contains("_acme-challenge"));
 
+    // The rules do not keep the CA from its challenge.
+    told(
+        &cluster,
+        "app set site --redirect www.shop.test=nowhere.example --allow-from 192.0.2.1 --no-deploy",
+    );
+    serves(follower, &root, "www.shop.test");
+
     told(&cluster, "settings set acme.challenges=tls-alpn-01");
     told(
         &cluster,

@@ -302,3 +302,38 @@ fn a_password_protects_apps_and_static_sites() {
     let refusal = cluster.refusal(&["apply", "-f", &staging("renamed.test")]);
     assert!(refusal.contains("no route with this host"), "{refusal}");
 }
+
+#[test]
+fn only_a_request_that_passes_the_rules_wakes_an_app() {
+    let (cluster, _source) = shop(&["scale: {min: 0, idle_s: 1}"]);
+    with_input(&cluster, &["secret", "user", "add", "users", "alice"], "secret");
+    told(
+        &cluster,
+        "app set shop --allow-from 127.0.0.1 --basic-auth users --redirect /old=/new",
+    );
+    becomes(&cluster, "shop.test/", &[], &["401 Unauthorized"]);
+    eventually("the app sleeps", || told(&cluster, "app list").contains("asleep"));
+    let wakes = || {
+        told(&cluster, "why app/shop")
+            .matches("reason=\"woken by")
+            .count()
+    };
+    let before = wakes();
+    let alice = ["--user", "alice:secret"];
+    responds(
+        &cluster,
+        "shop.test/",
+        &["--user", "alice:wrong"],
+        &["401 Unauthorized"],
+    );
+    responds(
+        &cluster,
+        "shop.test/",
+        &[&alice[..], &["--interface", STRANGER]].concat(),
+        &["403 Forbidden"],
+    );
+    responds(&cluster, "shop.test/old", &[], &["308 Permanent"]);
+    assert_eq!(wakes(), before);
+    responds(&cluster, "shop.test/", &alice, &["app / ", "auth=None"]);
+    assert!(wakes() > before);
+}

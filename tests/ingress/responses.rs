@@ -53,6 +53,7 @@ fn redirects_and_pages_need_no_replica() {
         &["<h1>Down for maintenance", "Back &lt;soon>"],
     );
     responds(&cluster, "shop.test/", &["--interface", "127.0.1.5"], &["200 OK"]);
+    assert!(told(&cluster, "app list").contains("in maintenance"));
     cluster.ok(&[
         "settings",
         "set",

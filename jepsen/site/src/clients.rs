@@ -170,7 +170,12 @@ impl Store {
         self.request(site, reqwest::Method::GET, "").await.ok()
     }
 
-    async fn request(&self, site: &Site<'_>, method: reqwest::Method, path: &str) -> anyhow::Result<String> {
+    pub async fn request(
+        &self,
+        site: &Site<'_>,
+        method: reqwest::Method,
+        path: &str,
+    ) -> anyhow::Result<String> {
         let Kind::App(client) = &self.kind else {
             bail!("{} is not an app", self.name);
         };

@@ -17,6 +17,9 @@ use std::path::Path;
 
 pub const USE_EXTERNAL_SERVER: &str = r#"settings set apps.addon_servers={postgres="postgres-admin"}"#;
 
+/// Each app allows only an address that no client has at this path.
+pub const RESTRICTED_PATH: &str = "restricted";
+
 pub struct Programs<'a> {
     pub tested: &'a Path,
     /// The binary with which the site starts.
@@ -66,6 +69,7 @@ impl<'a> Site<'a> {
             tokens: RefCell::default(),
             recovery_key: RefCell::default(),
             cluster_backup: RefCell::default(),
+            has_ingress_rules: programs.first == programs.tested,
             has_fault: Cell::new(false),
             was_clock_ahead: Cell::new(false),
         })
@@ -95,6 +99,13 @@ impl<'a> Site<'a> {
             self.create_app(app).await?;
         }
         futures::future::try_join_all(self.apps.iter().map(|app| operations::push::first(self, app))).await?;
+        for app in self.apps.iter().filter(|_| self.has_ingress_rules) {
+            self.insist(&format!(
+                "app set {} --for /{RESTRICTED_PATH} --allow-from 192.0.2.1",
+                app.name
+            ))
+            .await?;
+        }
         Ok(())
     }
 

@@ -73,6 +73,8 @@ pub struct Site<'a> {
     pub tokens: RefCell<BTreeMap<&'static str, String>>,
     pub recovery_key: RefCell<String>,
     pub cluster_backup: RefCell<Option<ClusterBackup>>,
+    /// False if the site starts with a release that lacks them.
+    pub has_ingress_rules: bool,
     /// Whether the step has a fault. Without one, commands must succeed.
     pub has_fault: Cell<bool>,
     /// Whether clients may have seen timestamps from the future.

@@ -6,6 +6,7 @@ mod orphans;
 
 use crate::clients::Store;
 use crate::operator::{pause, text};
+use crate::setup::RESTRICTED_PATH;
 use crate::site::Site;
 use anyhow::ensure;
 use futures::future::try_join_all;
@@ -34,6 +35,8 @@ pub enum Check {
     Orphans,
     /// No revision or notification ID is used twice.
     Numbers,
+    /// A restricted path stays closed.
+    Access,
 }
 
 /// Onward has broken a promise. Any other error is the test's own.
@@ -69,6 +72,7 @@ pub async fn after_step(site: &Site<'_>) -> anyhow::Result<()> {
         try_join_all(site.stores().map(|store| records(site, store, CONVERGENCE))).await?;
     }
     notifications(site)?;
+    access(site).await?;
     orphans::check(site).await
 }
 
@@ -116,6 +120,27 @@ pub async fn reading<T>(
         result = work => result,
         stale = read_forever => Err(stale.into()),
     }
+}
+
+async fn access(site: &Site<'_>) -> anyhow::Result<()> {
+    if !site.has_ingress_rules {
+        return Ok(());
+    }
+    for app in &site.apps {
+        let response = app
+            .store
+            .request(site, reqwest::Method::GET, RESTRICTED_PATH)
+            .await;
+        let status = response
+            .err()
+            .and_then(|error| error.downcast_ref::<reqwest::Error>()?.status());
+        let failure = format!("/{RESTRICTED_PATH} of {} got {status:?} instead of 403", app.name);
+        ensure!(
+            status == Some(reqwest::StatusCode::FORBIDDEN),
+            violation(Check::Access, failure)
+        );
+    }
+    Ok(())
 }
 
 /// Receivers discard a notification whose ID they have seen.
