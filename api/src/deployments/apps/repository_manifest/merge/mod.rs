@@ -112,6 +112,7 @@ pub(super) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
     let merged_by = |unchanged| {
         let mut fields = fields_of(&Spec::convert_from(stored.clone()));
         merge_fields(&mut fields, (&last, &file), "", unchanged);
+        protect_new_hosts(&mut fields, stored, &file);
         // Unlike in other manifests, detection is on by default. Without these two fields, no later deploy would read the file.
         let detects = stored.detect || last.contains_key("detect");
         fields.insert(
@@ -202,6 +203,29 @@ fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> V
     warnings
 }
 
+/// A host that the file brings back gets the file's rules, even if they were removed elsewhere together with the host.
+fn protect_new_hosts(merged: &mut Fields, stored: &apps::Spec, file: &Fields) {
+    for field in ["auth", "ingress"] {
+        let mut rules = object(merged, field);
+        for (key, rule) in object(file, field) {
+            let key = IngressRule::normalize_key(&key);
+            let host = key.split('/').next().unwrap_or_default();
+            if !stored.has_host(host) && has_host(merged, host) {
+                rules.retain(|other, _| IngressRule::normalize_key(other) != key);
+                rules.insert(key, rule);
+            }
+        }
+        if !rules.is_empty() {
+            merged.insert(field.to_owned(), rules.into());
+        }
+    }
+}
+
+/// The host of a route, as the stored declaration has it.
+fn host_of(route: &Value) -> Option<String> {
+    Some(route["host"].as_str()?.trim_end_matches('.').to_lowercase())
+}
+
 /// Whether a file gives the app or one of its environments a route with this host.
 fn has_host(file: &Fields, host: &str) -> bool {
     let environments = object(file, "environments");
@@ -212,7 +236,7 @@ fn has_host(file: &Fields, host: &str) -> bool {
     lists
         .filter_map(Value::as_array)
         .flatten()
-        .any(|route| route["host"] == host)
+        .any(|route| host_of(route).is_some_and(|it| it == host))
 }
 
 /// Merges a complete `spec` that was generated from a Compose file. Also returns warnings about settings that override the file.
@@ -398,10 +422,14 @@ fn nested(fields: &Fields, prefix: &str, name: &str) -> Fields {
     if (prefix, name) != ("", "ingress") {
         return object;
     }
-    object
-        .into_iter()
-        .map(|(key, rule)| (IngressRule::normalize_key(&key), rule))
-        .collect()
+    let normalized = object.into_iter().map(|(key, mut rule)| {
+        // An option without a value, as when its list is commented out, counts as missing.
+        if let Value::Object(options) = &mut rule {
+            options.retain(|_, value| !value.is_null());
+        }
+        (IngressRule::normalize_key(&key), rule)
+    });
+    normalized.collect()
 }
 
 fn put(fields: &mut Fields, name: &str, value: Option<Value>) {
@@ -431,8 +459,8 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
             // A process or an environment that was removed elsewhere returns as a whole.
             Rule::FileWins
                 if unchanged == Unchanged::Kept && file.get(name) == last.get(name) && !was_removed => {}
-            Rule::FileWins if unchanged == Unchanged::Kept && name == "routes" => {
-                let routes = with_added_hosts(current, last, file);
+            Rule::FileWins if unchanged == Unchanged::Kept && name == "routes" && !was_removed => {
+                let routes = merge_routes(current, last, file);
                 put(current, name, routes);
             }
             Rule::FileWins => put(current, name, wanted),
@@ -470,8 +498,8 @@ fn merge_fields(current: &mut Fields, (last, file): (&Fields, &Fields), prefix: 
     }
 }
 
-/// The file's routes, and those of the hosts that were added elsewhere.
-fn with_added_hosts(current: &Fields, last: &Fields, file: &Fields) -> Option<Value> {
+/// The file's routes, with the hosts that were added elsewhere, and without the unchanged routes of hosts that were removed there.
+fn merge_routes(current: &Fields, last: &Fields, file: &Fields) -> Option<Value> {
     let of = |fields: &Fields| {
         fields
             .get("routes")
@@ -479,17 +507,14 @@ fn with_added_hosts(current: &Fields, last: &Fields, file: &Fields) -> Option<Va
             .cloned()
             .unwrap_or_default()
     };
-    let (mut routes, known) = (of(file), [of(last), of(file)].concat());
-    let host = |route: &Value| {
-        route["host"]
-            .as_str()
-            .map(|it| it.trim_end_matches('.').to_lowercase())
-    };
-    routes.extend(
-        of(current)
-            .into_iter()
-            .filter(|route| known.iter().all(|it| host(it) != host(route))),
-    );
+    let (current, last, mut routes) = (of(current), of(last), of(file));
+    let has_host_of = |list: &[Value], route: &Value| list.iter().any(|it| host_of(it) == host_of(route));
+    let added = current
+        .iter()
+        .filter(|it| !has_host_of(&last, it) && !has_host_of(&routes, it));
+    let added = Vec::from_iter(added.cloned());
+    routes.retain(|it| !last.contains(it) || has_host_of(&current, it));
+    routes.extend(added);
     (file.contains_key("routes") || !routes.is_empty()).then(|| routes.into())
 }
 

@@ -204,3 +204,35 @@ fn a_restriction_moves_with_its_host_and_keeps_its_exemptions() {
     assert_eq!(keys(&everywhere), ["/", "/hook"]);
     assert_eq!(push(&everywhere, "{run: a}").ingress, everywhere.ingress);
 }
+
+#[test]
+fn an_option_without_a_value_keeps_its_restriction() {
+    let stored = push(
+        &created(),
+        "{ingress: {/: {allow_from: [10.0.0.0/8], basic_auth: users}}}",
+    );
+    let blank = push(&stored, "{ingress: {/: {allow_from: , basic_auth: }}}");
+    assert_eq!(blank.ingress, stored.ingress);
+    assert_eq!(push(&blank, "{ingress: {/: {}}}").ingress, stored.ingress);
+}
+
+#[test]
+fn a_host_that_was_removed_elsewhere_stays_away_or_returns_with_its_rules() {
+    let file = |routes: &str| {
+        let rules = "ingress: {old.test: {basic_auth: users}}, auth: {old.test/: {mode: hard}}";
+        format!("{{routes: [{routes}], {rules}}}")
+    };
+    let first = push(&created(), &file("{host: old.test}"));
+    let mut renamed = first.clone();
+    renamed.routes[0].host = "new.test".to_owned();
+    renamed.ingress.clear();
+    renamed.auth.clear();
+
+    let extended = push(&renamed, &file("{host: old.test}, {host: docs.test}"));
+    assert!(
+        extended.has_host("docs.test") && extended.has_host("new.test") && !extended.has_host("old.test")
+    );
+    let returned = push(&renamed, &file("{host: old.test, path: /wiki}"));
+    assert!(returned.has_host("old.test"));
+    assert_eq!((returned.ingress, returned.auth), (first.ingress, first.auth));
+}
