@@ -81,6 +81,15 @@ fn only_allowed_addresses_get_in() {
         &["--http2-prior-knowledge"],
         &["HTTP/2 403"],
     );
+    for version in ["--http1.1", "--http2-prior-knowledge"] {
+        let head = [version, "--head", "--write-out", "exit %{exitcode}"];
+        responds(
+            &cluster,
+            "shop.test/admin",
+            &head,
+            &[" 403", "content-length: ", "\r\n\r\nexit 0"],
+        );
+    }
     for (chain, status) in [
         ("2001:db8::7", "200"),
         ("192.0.2.1, 127.0.1.5:4711, 127.0.0.2", "200"),

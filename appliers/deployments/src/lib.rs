@@ -176,6 +176,7 @@ impl Deployments {
             repositories,
             peers: Arc::clone(&network.peers),
             tunnels: network.tunnels,
+            relay_threads: onward_servers_ingress::RelayThreads::dedicated(),
             requires_access: Box::new(move || reader.read(|view| access::is_required(view))),
             offline: None,
         };

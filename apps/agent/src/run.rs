@@ -197,6 +197,7 @@ impl Agent {
             )),
             peers: self.peers.clone(),
             tunnels: self.peers.clone(),
+            relay_threads: onward_servers_ingress::RelayThreads::default(),
             requires_access: Box::new(move || state.get().site.requires_access),
             offline: Some(offline),
         };

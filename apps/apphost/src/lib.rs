@@ -34,7 +34,7 @@ use onward_runner_host::user::Users;
 use onward_servers_ingress::published::{Permitted, Published};
 use onward_servers_ingress::reach::Reach;
 use onward_servers_ingress::routes::Routes;
-use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress};
+use onward_servers_ingress::{Drain, HEADERS_MAX, Ingress, RelayThreads};
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::{NodeId, Revision};
 use std::io;
@@ -57,6 +57,7 @@ pub struct Dependencies {
     pub peers: Arc<dyn Members>,
     /// Carries the connections of `onward proxy`.
     pub tunnels: Arc<dyn Members>,
+    pub relay_threads: RelayThreads,
     /// Whether the cluster has access control, under which apps must not run as the node's user.
     pub requires_access: Box<dyn Fn() -> bool + Send + Sync>,
     pub offline: Option<Offline>,
@@ -134,8 +135,9 @@ impl AppHost {
         let git = Arc::new(git.read_by(users.clone()).with_hosted(dependencies.repositories));
         let images = Images::new(engine, cluster);
         let registry_logins = images.logins.clone();
-        let reach =
-            Reach::new(node, Arc::clone(&dependencies.peers), dependencies.routes).with_sites(site_responses);
+        let peers = Arc::clone(&dependencies.peers);
+        let reach = Reach::on_threads(node, peers, dependencies.routes, dependencies.relay_threads)
+            .with_sites(site_responses);
         let proxy = reach.through(dependencies.tunnels);
         let ingress = Ingress::new(config.ingress_settings(), reach);
         let settings = Live::new(config.runner_settings());

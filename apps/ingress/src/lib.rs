@@ -30,6 +30,7 @@ mod proxy;
 pub mod published;
 mod rates;
 pub mod reach;
+mod relay_threads;
 mod respond;
 pub mod routes;
 mod rules;
@@ -51,6 +52,7 @@ use onward_node::Live;
 use onward_statemachine::Revision;
 use onward_statemachine::deployments::apps::Name;
 use onward_statemachine::deployments::instances::Ordinal;
+pub use relay_threads::RelayThreads;
 pub use routes::deployments_changed;
 use routes::{Routes, Routing};
 

@@ -118,6 +118,16 @@ impl Ingress {
                 )
             }
         };
+        // Over HTTP/2, hyper would send the body, which is a protocol error.
+        if method == Method::HEAD
+            && let Body::Left(body) = response.body_mut()
+            && !body.is_end_stream()
+        {
+            let length = std::mem::take(body).size_hint().lower();
+            response
+                .headers_mut()
+                .insert(header::CONTENT_LENGTH, length.into());
+        }
         if let Some(app) = routed.app {
             let host = host.as_ref().and_then(|host| host.to_str().ok());
             let served = Visit {

@@ -22,7 +22,7 @@ use std::os::linux::net::SocketAddrExt;
 use std::os::unix::net::{SocketAddr as LocalAddr, UnixDatagram};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::{TcpListener, TcpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::Semaphore;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -357,7 +357,7 @@ async fn accept(
     Capacity { places, shares }: Capacity,
 ) {
     loop {
-        let (mut client, from) = match listener.accept().await {
+        let (client, from) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
                 // Most likely the process has no file descriptor left, and the next accept would fail at once.
@@ -383,8 +383,10 @@ async fn accept(
             },
             reach,
         ) = (target.clone(), reach.clone());
-        tokio::spawn(async move {
+        let client = client.into_std();
+        reach.threads.clone().spawn(async move {
             let passed = async {
+                let mut client = TcpStream::from_std(client?)?;
                 notice_loss(&client)?;
                 let cause = || match clients {
                     Some(_) => format!("a connection to {app}.internal on node {}", reach.node()),

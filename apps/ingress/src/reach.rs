@@ -5,6 +5,7 @@
 //! container than the one that it serves on. The other one answers with one byte once the instance has taken the connection,
 //! and closes it where that fails. The line ends with [`AS_PRIMARY`] if the instance must be the primary of a database.
 
+use crate::RelayThreads;
 use crate::databases::lease::Leases;
 use crate::databases::{self, Gate, PATRONI_SERVICE, STORE_SERVICE, Session, Sessions};
 use crate::load::{Busy, Meter};
@@ -52,6 +53,7 @@ pub struct Reach {
     sites: Option<Arc<dyn SiteResponses>>,
     /// Serves the directories of this node's instances over HTTP.
     files: Arc<OnceLock<Serve>>,
+    pub(crate) threads: RelayThreads,
     pub meter: Arc<Meter>,
 }
 
@@ -113,19 +115,34 @@ impl Drop for ConnectionGuard {
 impl Reach {
     /// Also starts serving the other nodes' connections.
     pub fn new(node: NodeId, members: Arc<dyn Members>, routes: Arc<dyn Routes>) -> Self {
+        Reach::on_threads(node, members, routes, RelayThreads::default())
+    }
+
+    pub fn on_threads(
+        node: NodeId,
+        members: Arc<dyn Members>,
+        routes: Arc<dyn Routes>,
+        threads: RelayThreads,
+    ) -> Self {
         let under_way = Arc::<UnderWay>::default();
         let leases = Leases::new(node, Arc::clone(&members));
         for service in [SERVICE, PATRONI_SERVICE] {
-            let shared = (Arc::clone(&routes), Arc::clone(&under_way), Arc::clone(&leases));
+            let shared = (
+                Arc::clone(&routes),
+                Arc::clone(&under_way),
+                Arc::clone(&leases),
+                threads.clone(),
+            );
             members.serve(
                 service,
                 Arc::new(move |stream| {
-                    let (routes, counts, leases) = shared.clone();
-                    Box::pin(async move {
+                    let (routes, counts, leases, threads) = shared.clone();
+                    let relay = async move {
                         if let Err(error) = pass(stream, service, &*routes, &counts, leases).await {
                             tracing::debug!(%error, "connection from another node to a replica closed with an error");
                         }
-                    })
+                    };
+                    Box::pin(async move { threads.run(relay).await })
                 }),
             );
         }
@@ -138,6 +155,7 @@ impl Reach {
             leases,
             sites: None,
             files: Arc::default(),
+            threads,
             meter: Arc::default(),
         }
     }

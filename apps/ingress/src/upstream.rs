@@ -25,6 +25,9 @@ const CONNECT_SLOW: Duration = Duration::from_millis(250);
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The most idle connections of one instance.
 const IDLE_MAX: usize = 256;
+/// Up to this many requests in flight, a thread borrows the connections of others, because the instance may accept only a few.
+/// Beyond that it opens its own: each response on a borrowed connection wakes two threads.
+const SHARING_MAX: usize = 16;
 
 /// An instance to send requests to.
 pub(crate) struct Upstream {
@@ -153,7 +156,11 @@ impl Upstream {
         loop {
             let mut idle = self.idle();
             let own = idle.iter().rposition(|(_, link)| link.thread == here);
-            let place = own.or(idle.len().checked_sub(1))?;
+            let other = idle
+                .len()
+                .checked_sub(1)
+                .filter(|_| self.in_flight() <= SHARING_MAX);
+            let place = own.or(other)?;
             let (since, mut link) = idle.remove(place);
             drop(idle);
             if since.elapsed() <= IDLE && link.is_still_free() {

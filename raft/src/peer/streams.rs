@@ -106,8 +106,10 @@ pub(super) async fn serve(
         // This node has not yet learned of a new member. TCP's own timeouts apply.
         None => tokio::io::join(read, write),
     };
+    if let Some(socket) = socket {
+        socket.move_to_next_user();
+    }
     let serving = async move {
-        socket.as_ref().map_or(Ok(()), MovableSocket::move_here)?;
         serve(stream).await;
         Ok(())
     };

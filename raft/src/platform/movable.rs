@@ -13,8 +13,13 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 
-/// Empty after a move has failed.
-struct Shared(Mutex<Option<TcpStream>>);
+struct Shared(Mutex<Socket>);
+
+struct Socket {
+    /// `None` after a move has failed.
+    stream: Option<TcpStream>,
+    should_move: bool,
+}
 
 /// It does not keep the socket open.
 pub(crate) struct MovableSocket(Weak<Shared>);
@@ -23,12 +28,18 @@ struct Reader(Arc<Shared>);
 struct Writer(Arc<Shared>);
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Option<TcpStream>> {
+    fn lock(&self) -> MutexGuard<'_, Socket> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn poll<T>(&self, poll: impl FnOnce(Pin<&mut TcpStream>) -> Poll<io::Result<T>>) -> Poll<io::Result<T>> {
-        match &mut *self.lock() {
+        let mut socket = self.lock();
+        if std::mem::take(&mut socket.should_move)
+            && let Some(stream) = socket.stream.take()
+        {
+            socket.stream = Some(TcpStream::from_std(stream.into_std()?)?);
+        }
+        match &mut socket.stream {
             Some(stream) => poll(Pin::new(stream)),
             None => Poll::Ready(Err(io::ErrorKind::NotConnected.into())),
         }
@@ -37,7 +48,10 @@ impl Shared {
 
 impl MovableSocket {
     pub(super) fn split(stream: TcpStream) -> (ReadHalf, WriteHalf, Self) {
-        let shared = Arc::new(Shared(Mutex::new(Some(stream))));
+        let shared = Arc::new(Shared(Mutex::new(Socket {
+            stream: Some(stream),
+            should_move: false,
+        })));
         let socket = MovableSocket(Arc::downgrade(&shared));
         (
             Box::new(Reader(Arc::clone(&shared))),
@@ -46,13 +60,11 @@ impl MovableSocket {
         )
     }
 
-    /// Registers the socket with the current runtime. No task may be waiting for it.
-    pub(crate) fn move_here(&self) -> io::Result<()> {
-        let shared = self.0.upgrade().ok_or(io::ErrorKind::NotConnected)?;
-        let mut slot = shared.lock();
-        let stream = slot.take().ok_or(io::ErrorKind::NotConnected)?;
-        *slot = Some(TcpStream::from_std(stream.into_std()?)?);
-        Ok(())
+    /// Registers the socket with the runtime that next reads or writes it. No task may be waiting for it.
+    pub(crate) fn move_to_next_user(&self) {
+        if let Some(shared) = self.0.upgrade() {
+            shared.lock().should_move = true;
+        }
     }
 }
 
@@ -90,7 +102,7 @@ impl AsyncWrite for Writer {
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        if let Some(stream) = &*self.0.lock() {
+        if let Some(stream) = &self.0.lock().stream {
             let _ = shutdown(stream.as_raw_fd(), Shutdown::Write);
         }
     }
@@ -117,7 +129,7 @@ mod tests {
         let (consensus, relay) = (runtime(), runtime());
         let (mut read, mut write, socket) =
             consensus.block_on(async { MovableSocket::split(TcpStream::from_std(accepted).unwrap()) });
-        relay.block_on(async { socket.move_here().unwrap() });
+        socket.move_to_next_user();
         drop(consensus);
 
         client.write_all(b"?").unwrap();
