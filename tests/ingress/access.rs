@@ -126,7 +126,8 @@ fn only_allowed_addresses_get_in() {
     ]);
     assert!(refusal.contains("no route with this host"), "{refusal}");
     let refusal = cluster.refusal(&["domain", "remove", "shop", "shop.test"]);
-    assert!(refusal.contains("no route with this host"), "{refusal}");
+    let advice = "app set shop --route shop.test- --unset ingress.shop.test/admin";
+    assert!(refusal.contains(advice), "{refusal}");
     told(
         &cluster,
         "app set blog --archive blog.tar.gz --run false --route shop.test/blog",
@@ -309,7 +310,9 @@ fn a_password_protects_apps_and_static_sites() {
     };
     cluster.ok(&["apply", "-f", &staging("stage.test")]);
     let refusal = cluster.refusal(&["apply", "-f", &staging("renamed.test")]);
-    assert!(refusal.contains("no route with this host"), "{refusal}");
+    let advice = "app set docs --unset environments.stage.routes --unset ingress.stage.test/";
+    assert!(refusal.contains(advice), "{refusal}");
+    told(&cluster, &format!("{advice} --no-deploy"));
 }
 
 #[test]

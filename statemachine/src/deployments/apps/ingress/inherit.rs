@@ -4,6 +4,7 @@ use super::{IngressRule, IngressRules, RedirectTarget, access_rules, has_host};
 use crate::core::{Fault, Table, Txn, View};
 use crate::deployments::apps::{Name, Protocol, Route, Spec, auth};
 use crate::keys;
+use std::collections::BTreeSet;
 
 /// The restrictions of deleted apps whose data remains, as [`auth::RETAINED`] has their sign-in rules.
 pub(in crate::deployments::apps) const RETAINED: Table<Name, Vec<(Route, IngressRule)>> =
@@ -24,17 +25,37 @@ impl Spec {
                 let own = self.ingress.entry(route).or_default();
                 (own.allow_from, own.basic_auth) = (rule.allow_from, rule.basic_auth);
             } else {
-                restrict_all_hosts(&mut self.ingress, &route, rule);
+                restrict(&mut self.ingress, "", &route, &rule);
             }
         }
     }
 
-    /// For a rollback: the restrictions of the hosts that the app loses apply to all hosts instead.
+    /// For a rollback, which must neither open nor close a host. The restrictions of a host that the app would lose move to the
+    /// hosts that it regains, which may be that host's earlier names. If there are none, the app keeps the host.
     pub(crate) fn keep_restrictions_of(&mut self, before: &Spec) {
+        let regained = self.hosts().filter(|host| !before.has_host(host));
+        let regained = Vec::from_iter(regained.map(str::to_owned));
+        if regained.is_empty() {
+            let is_restricted = |host: &str| {
+                before
+                    .ingress
+                    .iter()
+                    .any(|(route, rule)| route.host == host && rule.restricts())
+            };
+            let kept = before
+                .routes
+                .iter()
+                .filter(|it| !self.has_host(&it.host) && is_restricted(&it.host));
+            self.routes = Vec::from_iter(BTreeSet::from_iter(self.routes.iter().chain(kept).cloned()));
+        }
         for (route, rule) in &before.ingress {
             if before.has_host(&route.host) && !self.has_host(&route.host) {
                 self.ingress.remove(route);
-                restrict_all_hosts(&mut self.ingress, route, rule.clone());
+                // Only an environment's host is lost without any being regained.
+                let all_hosts = regained.is_empty().then_some("");
+                for host in regained.iter().map(String::as_str).chain(all_hosts) {
+                    restrict(&mut self.ingress, host, route, rule);
+                }
             }
         }
     }
@@ -58,7 +79,7 @@ impl Spec {
             {
                 rules.insert(route.clone(), rule);
             } else {
-                restrict_all_hosts(&mut rules, route, rule);
+                restrict(&mut rules, "", route, &rule);
             }
         }
         rules.retain(|_, rule| *rule != IngressRule::default());
@@ -66,21 +87,21 @@ impl Spec {
     }
 }
 
-/// Applies the restrictions of the rule for one host to all hosts, unless they have their own at that path.
-fn restrict_all_hosts(rules: &mut IngressRules, route: &Route, rule: IngressRule) {
+/// Applies the restrictions of a rule to another host, or to all if that is empty, unless it has its own at that path.
+fn restrict(rules: &mut IngressRules, host: &str, route: &Route, rule: &IngressRule) {
     if !rule.restricts() {
         return;
     }
-    let any_host = Route {
-        host: String::new(),
+    let route = Route {
+        host: host.to_owned(),
         path: route.path.clone(),
     };
-    let wider = rules.entry(any_host).or_default();
-    if rule.limits_addresses() && !wider.limits_addresses() {
-        wider.allow_from.clone_from(&rule.allow_from);
+    let own = rules.entry(route).or_default();
+    if rule.limits_addresses() && !own.limits_addresses() {
+        own.allow_from.clone_from(&rule.allow_from);
     }
-    if rule.password_secret().is_some() && wider.password_secret().is_none() {
-        wider.basic_auth = rule.basic_auth;
+    if rule.password_secret().is_some() && own.password_secret().is_none() {
+        own.basic_auth.clone_from(&rule.basic_auth);
     }
 }
 

@@ -183,10 +183,18 @@ impl Spec {
             .is_some_and(|rule| rule.redirect.is_some())
     }
 
+    /// The hosts of the routes of the app and its environments.
+    fn hosts(&self) -> impl Iterator<Item = &str> {
+        let of_environments = self.delivery.environments.values().flat_map(|it| &it.routes);
+        self.routes
+            .iter()
+            .chain(of_environments)
+            .map(|it| it.host.as_str())
+    }
+
     /// Whether the app or one of its environments has a route with this host.
     pub fn has_host(&self, host: &str) -> bool {
-        let mut environments = self.delivery.environments.values();
-        has_host(&self.routes, host) || environments.any(|it| has_host(&it.routes, host))
+        self.hosts().any(|it| it == host)
     }
 }
 

@@ -2,10 +2,10 @@
 //!
 //! Texts that this file puts into refusals are frozen: see `compat::wording`.
 
+use super::has_host;
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::hosts::Hosts;
 use crate::deployments::apps::{IngressRule, Name, Refusal, Route, Spec, query};
-use std::collections::BTreeSet;
 
 pub(in crate::deployments::apps) fn check(
     view: &dyn View,
@@ -30,9 +30,12 @@ pub(in crate::deployments::apps) fn check(
         if !is_served && !may_stay {
             let mut reason =
                 "the app has no route with this host; correct the host, or add the route".to_owned();
-            if before.is_some() {
-                reason +=
-                    &format!("; to remove the rule, run `onward app set {name} --unset ingress.{route}`");
+            if let Some(stored) = stored.filter(|_| before.is_some()) {
+                // Removing the rule first would open the host.
+                let removal = removal_flags(stored, &route.host);
+                reason += &format!(
+                    "; to remove both, run `onward app set {name}{removal} --unset ingress.{route}`"
+                );
             }
             return refuse(route, &reason);
         }
@@ -50,18 +53,23 @@ pub(in crate::deployments::apps) fn check(
     Ok(())
 }
 
-fn all_hosts(spec: &Spec) -> BTreeSet<&str> {
-    let of_environments = spec.delivery.environments.values().flat_map(|it| &it.routes);
-    spec.routes
+/// The flags of `onward app set` that remove a host.
+fn removal_flags(spec: &Spec, host: &str) -> String {
+    let routes = spec.routes.iter().filter(|it| it.host == host);
+    let environments = spec
+        .delivery
+        .environments
         .iter()
-        .chain(of_environments)
-        .map(|it| it.host.as_str())
+        .filter(|(_, it)| has_host(&it.routes, host));
+    routes
+        .map(|route| format!(" --route {}-", route.to_string().trim_end_matches('/')))
+        .chain(environments.map(|(name, _)| format!(" --unset environments.{name}.routes")))
         .collect()
 }
 
 /// Whether a change would let visitors reach the app without the restriction of `host`: at a new host, or at the built-in one.
 fn changes_hosts(stored: &Spec, spec: &Spec, host: &str) -> bool {
-    stored.has_host(host) || !all_hosts(spec).is_subset(&all_hosts(stored))
+    stored.has_host(host) || !spec.hosts().all(|it| stored.has_host(it))
 }
 
 /// Another app that gets the requests for the path of a rule, and the route by which it does.

@@ -72,23 +72,30 @@ fn rules_that_cannot_be_enforced_are_refused() {
 }
 
 #[test]
-fn a_rollback_keeps_redirected_hosts_and_the_restrictions_of_a_host_that_it_removes() {
+fn a_rollback_neither_opens_nor_closes_a_host() {
     use serde_json::json;
-    let (office, redirect) = (
-        json!({"allow_from": ["10.0.0.0/8"]}),
-        json!({"redirect": "old.example"}),
-    );
-    let declared = app(&[
-        ("admin.example/", office.clone()),
-        ("shop.example/", redirect.clone()),
-    ]);
+    let office = || json!({"allow_from": ["10.0.0.0/8"]});
+    let redirect = || json!({"redirect": "shop.example"});
+    let mut declared = app(&[("admin.example/", office()), ("www.example/", redirect())]);
+    declared.routes.push(route("www.example/"));
+
     let mut released = app(&[]);
-    released.routes = vec![route("old.example/")];
-    let restored = released.to_declaration(&declared);
-    assert_eq!(restored.routes, [route("old.example/"), route("shop.example/")]);
+    released.routes = vec![route("old.example/"), route("shop.example/")];
+    let renamed = released.to_declaration(&declared);
     assert_eq!(
-        restored.ingress,
-        app(&[("/", office), ("shop.example/", redirect)]).ingress
+        renamed.routes,
+        ["old.example/", "shop.example/", "www.example/"].map(route)
+    );
+    assert_eq!(
+        renamed.ingress,
+        app(&[("old.example/", office()), ("www.example/", redirect())]).ingress
+    );
+
+    released.routes = vec![route("shop.example/")];
+    let earlier = released.to_declaration(&declared);
+    assert_eq!(
+        (earlier.routes, earlier.ingress),
+        (declared.routes, declared.ingress)
     );
 }
 
