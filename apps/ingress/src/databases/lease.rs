@@ -27,7 +27,7 @@ const VALIDITY: Duration = Duration::from_millis(2500);
 pub const SILENCE: Duration = Duration::from_secs(3);
 /// How long responses are held without a lease before their connection is closed. It outlasts an election among the servers.
 pub const HOLD: Duration = Duration::from_secs(8);
-/// How far ahead the kernel is allowed to pass responses by itself. The rest of [`VALIDITY`] allows for late renewals.
+/// How far ahead the kernel may pass responses without this process. The rest of [`VALIDITY`] allows for late renewals.
 pub const DELEGATION_MAX: Duration = Duration::from_millis(1500);
 const RENEW_INTERVAL: Duration = Duration::from_millis(500);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);

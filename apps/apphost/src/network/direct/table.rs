@@ -116,7 +116,7 @@ impl DirectTable {
         Ok(())
     }
 
-    /// The table without routes. Only new connections are translated, because conntrack may not know those of the relay yet.
+    /// The table without routes. Only new connections are translated, because conntrack may not track the relayed ones yet.
     fn skeleton(&self) -> String {
         let ([first, second], ports) = (self.addresses, PRIVATE_PORTS.start());
         let timers = String::from_iter((0..TIMERS).map(|index| {
@@ -223,7 +223,7 @@ mod tests {
         let (mut client, mut at_database) = connect(&database);
         let (mut waiting, _at_database) = connect(&database);
 
-        // Without further updates, as if the node were paused, the lease ends by itself.
+        // Without further updates, as if the node were paused, the lease expires.
         let end = table.lease_timer_end().unwrap();
         table.update(&route(0, Responses::Leased), LONG).await.unwrap();
         tokio::time::sleep_until(end + Duration::from_millis(20)).await;

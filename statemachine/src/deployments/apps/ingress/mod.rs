@@ -40,7 +40,7 @@ pub struct IngressRule {
     pub compress: Option<bool>,
     /// A directory, by the path that the app knows it by.
     pub serve: Option<String>,
-    /// Whether browsers may run the served files. By default, only those of the build.
+    /// Whether browsers may run the served files. By default, they may run only the build's files.
     pub serve_active: Option<bool>,
 }
 

@@ -76,7 +76,7 @@ fn check_in_app(spec: &Spec, route: &Route, rule: &IngressRule) -> Result<(), St
             return Err("the app's protocol is `tcp`, so it can only have `allow_from`, for `/`".to_owned());
         }
     }
-    // Only in a container can a published port lead to anything but the app's HTTP server.
+    // Only in a container can a published port point to anything but the app's HTTP server.
     let http_port = spec.container.port.filter(|_| spec.is_contained());
     let is_http = |target: Option<u16>| target.is_none() || http_port.is_none() || target == http_port;
     if let Some((port, _)) = spec.ports.iter().find(|(_, target)| is_http(**target))
