@@ -443,3 +443,5 @@ pub const ADDON_SHARES: u8 = 0xda;
 pub const COMPLETED_SERVICES: u8 = 0xdb;
 /// The allowed addresses and passwords of deleted apps whose data remains, by app.
 pub const RETAINED_RESTRICTIONS: u8 = 0xdc;
+/// The allowed addresses and passwords of the hosts that were removed from an app, by app.
+pub const FORMER_HOSTS: u8 = 0xdd;

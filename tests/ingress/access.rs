@@ -115,19 +115,6 @@ fn only_allowed_addresses_get_in() {
         "10.0.0.0/8",
     ]);
     assert!(refusal.contains("no route with this host"), "{refusal}");
-    let refusal = cluster.refusal(&[
-        "app",
-        "set",
-        "shop",
-        "--route",
-        "shop.test-",
-        "--route",
-        "new.test",
-    ]);
-    assert!(refusal.contains("no route with this host"), "{refusal}");
-    let refusal = cluster.refusal(&["domain", "remove", "shop", "shop.test"]);
-    let advice = "app set shop --route shop.test- --unset ingress.shop.test/admin";
-    assert!(refusal.contains(advice), "{refusal}");
     told(
         &cluster,
         "app set blog --archive blog.tar.gz --run false --route shop.test/blog",
@@ -287,32 +274,6 @@ fn a_password_protects_apps_and_static_sites() {
         );
         responds(&cluster, "docs.test/", &[], &["401 Unauthorized"]);
     }
-
-    // The serving release keeps its host until the next deploy.
-    let renamed =
-        "kind: app\nname: docs\nspec: {archive: docs.tar.gz, static: ., routes: [{host: manual.test}],
-        ingress: {manual.test: {basic_auth: users}}}";
-    cluster.ok(&["apply", "-f", &cluster.file("renamed.yaml", renamed)]);
-    becomes(&cluster, "manual.test/", &[], &["503 Service"]);
-    responds(&cluster, "docs.test/", &[], &["401 Unauthorized"]);
-
-    let staging = |host: &str| {
-        let environments = format!("environments: {{stage: {{routes: [{{host: {host}}}]}}}}");
-        manifest(
-            &cluster,
-            "docs",
-            &[
-                "static: .",
-                &environments,
-                "ingress: {stage.test: {basic_auth: users}}",
-            ],
-        )
-    };
-    cluster.ok(&["apply", "-f", &staging("stage.test")]);
-    let refusal = cluster.refusal(&["apply", "-f", &staging("renamed.test")]);
-    let advice = "app set docs --unset environments.stage.routes --unset ingress.stage.test/";
-    assert!(refusal.contains(advice), "{refusal}");
-    told(&cluster, &format!("{advice} --no-deploy"));
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Ingress rules, with curl, through a server and through an agent.
 
 mod access;
+mod hosts;
 mod ports;
 mod responses;
 

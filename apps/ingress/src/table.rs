@@ -5,7 +5,7 @@ use crate::load::{Gauge, Meter};
 use crate::paths::covers;
 use crate::rates::Rate;
 use crate::routes::Routing;
-use crate::rules::{AppRules, HostKind, Matched};
+use crate::rules::{AppRules, Matched};
 use crate::sign_in::Rules;
 use crate::upstream::Upstream;
 use http::{HeaderMap, header};
@@ -259,11 +259,7 @@ impl Table {
         let target = self.target(host, path);
         Some(Matched {
             rules,
-            host: match target {
-                _ if self.named_by(host).as_ref() == Some(app) => HostKind::BuiltIn,
-                Some(target) if target.declared => HostKind::Declared,
-                _ => HostKind::Former,
-            },
+            is_default_host: self.named_by(host).as_ref() == Some(app),
             route_bytes: target.map_or(0, |it| it.path.trim_end_matches('/').len()),
         })
     }

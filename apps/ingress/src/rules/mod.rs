@@ -42,18 +42,10 @@ struct Rule {
 /// The rules of the app that a request has matched.
 pub(crate) struct Matched {
     pub(crate) rules: Arc<AppRules>,
-    pub(crate) host: HostKind,
+    /// Whether the request is for `NAME.DOMAIN`.
+    pub(crate) is_default_host: bool,
     /// The length of the route's path, without a final slash.
     pub(crate) route_bytes: usize,
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum HostKind {
-    Declared,
-    /// `NAME.DOMAIN`.
-    BuiltIn,
-    /// Only the serving release still has it, as after a rollback or before the next deploy.
-    Former,
 }
 
 /// The rules, applied to one request.
@@ -173,14 +165,11 @@ impl<'a> RequestRules<'a> {
         Ok(hosts.into_iter().flat_map(on_host).collect())
     }
 
-    /// As [`RequestRules::binding`]. A host that was not declared leads to the same app as the others, so it has all of their
-    /// restrictions. A former host also loses its exemptions.
+    /// As [`RequestRules::binding`]. The default hostname reaches the same app as the others, so it has all of their restrictions.
     fn restricting(&self, has_option: fn(&IngressRule) -> bool) -> Result<Vec<&'a Rule>, AmbiguousPath> {
-        let kind = self.matched.host;
         let others = self.matched.rules.restricted_hosts.iter().map(String::as_str);
-        let others = others.filter(|_| kind != HostKind::Declared);
-        let any_host = (kind == HostKind::Former).then_some("");
-        self.binding(others.chain(any_host).chain([self.host]), has_option)
+        let others = others.filter(|_| self.matched.is_default_host);
+        self.binding(others.chain([self.host]), has_option)
     }
 
     pub(crate) fn error_page(&self) -> Option<Bytes> {

@@ -57,6 +57,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
             crate::operations::forget(txn, name)?;
+            if super::ingress::FORMER_HOSTS.contains(txn, name)? {
+                super::ingress::FORMER_HOSTS.delete(txn, name);
+            }
             super::indexes::write_app(txn, name, None)
         }
     }
@@ -65,8 +68,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
 fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(), Fault> {
     let before = APPS.get(txn, name)?;
     update_references(txn, before.as_ref(), Some(spec))?;
-    if before.is_some() {
+    if let Some(before) = &before {
         release_routes(txn, name)?;
+        super::ingress::record(txn, name, &before.spec, spec)?;
     }
     if auth::RETAINED.contains(txn, name)? && !auth::defers_rules(txn, spec)? {
         auth::RETAINED.delete(txn, name);

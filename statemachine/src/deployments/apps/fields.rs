@@ -1,7 +1,7 @@
 //! What a change to each field of an app requires. A field states that once, in its declaration, and deploys, rollbacks and
 //! running replicas all follow from it.
 
-use super::{Lineage, Mount, Process, Site, Spec};
+use super::{FormerHosts, Lineage, Mount, Process, Site, Spec};
 use std::collections::BTreeMap;
 
 /// What it takes for a changed field to reach the running app.
@@ -117,7 +117,7 @@ impl Spec {
     }
 
     /// The declaration that would create this release, with the live fields of `declared`.
-    pub(crate) fn to_declaration(&self, declared: &Spec) -> Spec {
+    pub(crate) fn to_declaration(&self, declared: &Spec, former: &FormerHosts) -> Spec {
         let mut spec = self.as_declared(declared).without_detection();
         let procfile = &self.lineage.findings.procfile;
         spec.workers.retain(|name, worker| {
@@ -130,7 +130,7 @@ impl Spec {
         spec.routes = Vec::from_iter(std::collections::BTreeSet::from_iter(
             spec.routes.iter().chain(redirected).cloned(),
         ));
-        spec.keep_restrictions_of(declared);
+        spec.restore_access(declared, former);
         spec
     }
 

@@ -60,6 +60,7 @@ pub use fields::Effect;
 pub use groups::{GROUPS_FEATURE_LEVEL, Lifecycle, Restart, Service, data_owner, members};
 pub use hosts::host_refusal;
 pub(crate) use hosts::{foreign_owner, hosts_outside, own_routes};
+pub(crate) use ingress::FormerHosts;
 pub use ingress::{
     Clients, IngressRule, IngressRules, Maintenance, PAGE_BYTES_MAX, RedirectTarget, access_rules,
     port_clients,

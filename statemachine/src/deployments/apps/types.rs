@@ -416,6 +416,7 @@ pub(crate) const TABLES: Tables = &[
     &super::indexes::USES,
     &super::auth::RETAINED,
     &super::ingress::RETAINED,
+    &super::ingress::FORMER_HOSTS,
     &crate::deployments::references::REFERENCES,
     &crate::deployments::CHANGED,
 ];

@@ -494,22 +494,17 @@ fn merge_base(released: &Spec, declared: &Spec) -> Option<String> {
     Some(Value::Object(base).to_string())
 }
 
-/// Frees the routes and UDP ports of a service that a rollback returns to the `others`. Even a stopped service owns them.
-fn yield_routes<'a>(member: &Member, others: impl Iterator<Item = &'a Spec>) -> Option<AnyCommand> {
-    let mut spec = Box::new(member.row.spec.clone());
+/// The declaration of a service without the routes and UDP ports that a rollback returns to the `others`. Even a stopped service
+/// owns them.
+fn yield_routes<'a>(member: &Member, others: impl Iterator<Item = &'a Spec>) -> Spec {
+    let mut spec = member.row.spec.clone();
     for other in others {
         spec.routes.retain(|route| !other.routes.contains(route));
         let ports = &mut spec.container.options.udp_ports;
         ports.retain(|port, _| !other.container.options.udp_ports.contains_key(port));
     }
-    spec.keep_restrictions_of(&member.row.spec);
-    (*spec != member.row.spec).then(|| {
-        AnyCommand::Apps(apps::Command::Set {
-            name: member.app.clone(),
-            spec,
-            expect: None,
-        })
-    })
+    spec.drop_rules_of_lost_hosts(&member.row.spec);
+    spec
 }
 
 fn roll_back(
@@ -525,37 +520,45 @@ fn roll_back(
         named,
     )?;
     let target = target.map_or(Ok(None), |number| releases::get(view, group, number))?;
-    let restore = |name: &Name, released: &Spec, declared: &Spec| {
-        let mut spec = Box::new(
-            released
-                .clone()
-                .with_later_volumes(declared, |_| true)
-                .to_declaration(declared),
-        );
-        spec.repository_manifest = merge_base(released, declared);
+    let set = |name: &Name, spec: Spec| {
         AnyCommand::Apps(apps::Command::Set {
             name: name.clone(),
-            spec,
+            spec: Box::new(spec),
             expect: None,
         })
     };
-    let mut commands = Vec::from_iter(target.as_ref().map(|it| restore(group, &it.spec, declared)));
+    let restore = |name: &Name, released: &Spec, declared: &Spec| {
+        let mut spec = released
+            .clone()
+            .with_later_volumes(declared, |_| true)
+            .to_declaration(declared, &apps::FormerHosts::read(view, name)?);
+        spec.repository_manifest = merge_base(released, declared);
+        Ok::<_, Fault>(set(name, spec))
+    };
+    let mut commands = Vec::new();
+    if let Some(target) = &target {
+        commands.push(restore(group, &target.spec, declared)?);
+    }
     let recorded = members
         .iter()
         .map(|member| recorded_release(view, target.as_ref(), member))
         .collect::<Result<Vec<_>, _>>()?;
+    let mut yielded = Vec::new();
     for member in members {
         let others = members
             .iter()
             .zip(&recorded)
             .filter(|(other, _)| other.app != member.app);
         let others = others.filter_map(|(_, recorded)| recorded.as_ref().map(|(_, spec)| spec));
-        commands.extend(yield_routes(member, others));
+        let spec = yield_routes(member, others);
+        if spec != member.row.spec {
+            commands.push(set(&member.app, spec.clone()));
+        }
+        yielded.push(spec);
     }
-    for (member, recorded) in members.iter().zip(recorded) {
+    for ((member, recorded), mut declared) in members.iter().zip(recorded).zip(yielded) {
         commands.push(set_running(member, recorded.is_some()));
         let Some((number, spec)) = recorded else { continue };
-        let mut declared = member.row.spec.clone();
         // A route that returns to this service stays behind the sign-in of the service that has it now.
         if declared.auth.is_empty()
             && let Some(owner) = members.iter().map(|other| &other.row.spec).find(|other| {
@@ -569,7 +572,7 @@ fn roll_back(
                 declared.inherit_access(&other.ingress);
             }
         }
-        commands.push(restore(&member.app, &spec, &declared));
+        commands.push(restore(&member.app, &spec, &declared)?);
         let app = member.app.clone();
         let has_failed = last_change(view, &app)?.is_some_and(|it| it.step == Step::Failed);
         let is_current = member.serving.release == Some(number);

@@ -222,11 +222,12 @@ pub(crate) fn restored_configuration(
         && undone_spec.is_some_and(|spec| spec.runs_as(&declared))
         && !target.spec.runs_as(&declared);
     let keeps_volumes = apps::keeps_later_volumes(view)?;
+    let former = apps::FormerHosts::read(view, name)?;
     Ok(is_restored.then(|| {
         target
             .spec
             .with_later_volumes(&declared, |_| keeps_volumes)
-            .to_declaration(&declared)
+            .to_declaration(&declared, &former)
     }))
 }
 

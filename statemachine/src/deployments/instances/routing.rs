@@ -39,6 +39,7 @@ pub struct AppRoutes {
     pub is_single: bool,
     /// The path of the health check of an app that may sleep.
     pub health_path: Option<String>,
+    /// With the access rules of the hosts that only `released` still has.
     pub ingress: IngressRules,
 }
 
@@ -168,6 +169,10 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
         routes
             .released
             .extend(apps::own_routes(view, name, running.routes)?);
+    }
+    let hosts = routes.released.iter().map(|it| it.host.as_str());
+    for host in BTreeSet::from_iter(hosts.filter(|host| !spec.has_host(host))) {
+        apps::FormerHosts::read(view, name)?.protect(spec, host, &mut routes.ingress);
     }
     if let (Probe::Http { path }, true) = (running.health.probe, spec.may_sleep()) {
         routes.health_path = Some(path);

@@ -242,12 +242,13 @@ fn declaration(view: &dyn View, app: Name, row: App) -> Result<Part, Fault> {
     // The restore is a deploy, which must not bring back the configuration that a rollback has left behind.
     let is_rolled_back = instances::last_change(view, &app)?
         .is_some_and(|it| it.kind == instances::Kind::Rollback && it.created > row.modified);
+    let former = apps::FormerHosts::read(view, &app)?;
     let serving_spec = release
         .as_ref()
         .filter(|_| is_rolled_back && !row.spec.is_group())
         .map(|release| {
             let spec = release.spec.clone().with_later_volumes(&row.spec, |_| true);
-            spec.to_declaration(&row.spec)
+            spec.to_declaration(&row.spec, &former)
         });
     let activity = match release {
         _ if !row.running => Activity::Stopped,

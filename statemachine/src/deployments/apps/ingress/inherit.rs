@@ -1,10 +1,9 @@
-//! How restrictions pass to environments, previews, a rolled back app, and a new app with the data of a deleted one.
+//! How restrictions pass to environments, previews, and a new app with the data of a deleted one.
 
 use super::{IngressRule, IngressRules, RedirectTarget, access_rules, has_host};
 use crate::core::{Fault, Table, Txn, View};
 use crate::deployments::apps::{Name, Protocol, Route, Spec, auth};
 use crate::keys;
-use std::collections::BTreeSet;
 
 /// The restrictions of deleted apps whose data remains, as [`auth::RETAINED`] has their sign-in rules.
 pub(in crate::deployments::apps) const RETAINED: Table<Name, Vec<(Route, IngressRule)>> =
@@ -26,36 +25,6 @@ impl Spec {
                 (own.allow_from, own.basic_auth) = (rule.allow_from, rule.basic_auth);
             } else {
                 restrict(&mut self.ingress, "", &route, &rule);
-            }
-        }
-    }
-
-    /// For a rollback, which must neither open nor close a host. The restrictions of a host that the app would lose move to the
-    /// hosts that it regains, which may be that host's earlier names. If there are none, the app keeps the host.
-    pub(crate) fn keep_restrictions_of(&mut self, before: &Spec) {
-        let regained = self.hosts().filter(|host| !before.has_host(host));
-        let regained = Vec::from_iter(regained.map(str::to_owned));
-        if regained.is_empty() {
-            let is_restricted = |host: &str| {
-                before
-                    .ingress
-                    .iter()
-                    .any(|(route, rule)| route.host == host && rule.restricts())
-            };
-            let kept = before
-                .routes
-                .iter()
-                .filter(|it| !self.has_host(&it.host) && is_restricted(&it.host));
-            self.routes = Vec::from_iter(BTreeSet::from_iter(self.routes.iter().chain(kept).cloned()));
-        }
-        for (route, rule) in &before.ingress {
-            if before.has_host(&route.host) && !self.has_host(&route.host) {
-                self.ingress.remove(route);
-                // Only an environment's host is lost without any being regained.
-                let all_hosts = regained.is_empty().then_some("");
-                for host in regained.iter().map(String::as_str).chain(all_hosts) {
-                    restrict(&mut self.ingress, host, route, rule);
-                }
             }
         }
     }
@@ -88,7 +57,7 @@ impl Spec {
 }
 
 /// Applies the restrictions of a rule to another host, or to all if that is empty, unless it has its own at that path.
-fn restrict(rules: &mut IngressRules, host: &str, route: &Route, rule: &IngressRule) {
+pub(super) fn restrict(rules: &mut IngressRules, host: &str, route: &Route, rule: &IngressRule) {
     if !rule.restricts() {
         return;
     }

@@ -1,11 +1,14 @@
 //! Ingress rules: who may reach an app, and what the ingress does in front of it, by host and path.
 
+mod former;
 mod inherit;
 pub(super) mod scope;
 #[cfg(test)]
 mod tests;
 mod validate;
 
+pub(crate) use former::FormerHosts;
+pub(super) use former::{FORMER_HOSTS, record};
 pub(super) use inherit::{RETAINED, retain, retained};
 pub(super) use validate::check;
 
@@ -184,7 +187,7 @@ impl Spec {
     }
 
     /// The hosts of the routes of the app and its environments.
-    fn hosts(&self) -> impl Iterator<Item = &str> {
+    pub fn hosts(&self) -> impl Iterator<Item = &str> {
         let of_environments = self.delivery.environments.values().flat_map(|it| &it.routes);
         self.routes
             .iter()

@@ -1,11 +1,20 @@
-//! Refuses the ingress rules that no request would reach, because their owner would believe that they protect something.
+//! Refuses the ingress rules that no request would reach, because their owner would believe that they protect something, and the
+//! changes of hosts that would drop a restriction unasked.
 //!
 //! Texts that this file puts into refusals are frozen: see `compat::wording`.
 
-use super::has_host;
+use super::{FormerHosts, has_host};
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::hosts::Hosts;
 use crate::deployments::apps::{IngressRule, Name, Refusal, Route, Spec, query};
+use crate::deployments::{instances, releases};
+
+fn refuse(route: &Route, reason: &str) -> Result<(), Stop<Refusal>> {
+    Err(Stop::Refuse(Refusal::Container {
+        field: "ingress".to_owned(),
+        rule: format!("the rule for `{route}`: {reason}"),
+    }))
+}
 
 pub(in crate::deployments::apps) fn check(
     view: &dyn View,
@@ -14,12 +23,10 @@ pub(in crate::deployments::apps) fn check(
     stored: Option<&Spec>,
     spec: &Spec,
 ) -> Result<(), Stop<Refusal>> {
-    let refuse = |route: &Route, reason: &str| {
-        Err(Stop::Refuse(Refusal::Container {
-            field: "ingress".to_owned(),
-            rule: format!("the rule for `{route}`: {reason}"),
-        }))
-    };
+    if let Some(stored) = stored {
+        check_last_host(view, name, stored, spec)?;
+        check_returning_hosts(view, name, stored, spec)?;
+    }
     for (route, rule) in &spec.ingress {
         let before = stored.and_then(|it| it.ingress.get(route));
         let is_served =
@@ -31,11 +38,17 @@ pub(in crate::deployments::apps) fn check(
             let mut reason =
                 "the app has no route with this host; correct the host, or add the route".to_owned();
             if let Some(stored) = stored.filter(|_| before.is_some()) {
-                // Removing the rule first would open the host.
-                let removal = removal_flags(stored, &route.host);
-                reason += &format!(
-                    "; to remove both, run `onward app set {name}{removal} --unset ingress.{route}`"
-                );
+                reason = match removal_flags(stored, spec, &route.host) {
+                    // Removing the rule first would open the host.
+                    Some(flags) => format!(
+                        "the app would have no route with this host; to remove the host together with its rules, run \
+                         `onward app set {name}{flags}`"
+                    ),
+                    None => {
+                        "the app would have no route with this host; change the host and its rules together"
+                            .to_owned()
+                    }
+                };
             }
             return refuse(route, &reason);
         }
@@ -53,18 +66,99 @@ pub(in crate::deployments::apps) fn check(
     Ok(())
 }
 
-/// The flags of `onward app set` that remove a host.
-fn removal_flags(spec: &Spec, host: &str) -> String {
-    let routes = spec.routes.iter().filter(|it| it.host == host);
-    let environments = spec
-        .delivery
-        .environments
-        .iter()
-        .filter(|(_, it)| has_host(&it.routes, host));
-    routes
-        .map(|route| format!(" --route {}-", route.to_string().trim_end_matches('/')))
-        .chain(environments.map(|(name, _)| format!(" --unset environments.{name}.routes")))
-        .collect()
+/// The flags of `onward app set` that remove a host and its rules; `None` if the change does more than that to the hosts.
+fn removal_flags(stored: &Spec, spec: &Spec, host: &str) -> Option<String> {
+    let mut flags = String::new();
+    for route in stored.routes.iter().filter(|it| it.host == host) {
+        flags += &format!(" --route {}-", route.to_string().trim_end_matches('/'));
+    }
+    for (name, environment) in &stored.delivery.environments {
+        if has_host(&environment.routes, host) {
+            if spec.delivery.environments.contains_key(name) {
+                return None;
+            }
+            flags += &format!(" --unset environments.{name}");
+        }
+    }
+    for route in stored.ingress.keys().filter(|it| it.host == host) {
+        flags += &format!(" --unset ingress.{route}");
+    }
+    spec.hosts().all(|it| stored.has_host(it)).then_some(flags)
+}
+
+/// An option with which `rule` kept visitors from a path, and which `spec` does not set there, with the value that opens it.
+fn unset_option(
+    spec: &Spec,
+    host: &str,
+    path: &str,
+    rule: &IngressRule,
+) -> Option<(&'static str, &'static str)> {
+    let covers = |route: &Route| {
+        let rest = path.strip_prefix(route.path.trim_end_matches('/'));
+        (route.host.is_empty() || route.host == host)
+            && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
+    };
+    let mut rules = spec.ingress.iter().filter(|(route, _)| covers(route));
+    if rule.limits_addresses() && !rules.clone().any(|(_, it)| it.allow_from.is_some()) {
+        Some(("allow_from", "`any`"))
+    } else if rule.password_secret().is_some() && !rules.any(|(_, it)| it.basic_auth.is_some()) {
+        Some(("basic_auth", "`''`"))
+    } else {
+        None
+    }
+}
+
+/// The default hostname has the restrictions of the app's hosts, so it would become the only one, and open.
+pub(in crate::deployments::apps) fn check_last_host(
+    view: &dyn View,
+    name: &Name,
+    stored: &Spec,
+    spec: &Spec,
+) -> Result<(), Stop<Refusal>> {
+    if !stored.is_restricted() || spec.routes.iter().any(|it| !spec.redirects(it)) {
+        return Ok(());
+    }
+    let serving = instances::serving(view, name)?.and_then(|it| it.release);
+    let serving = serving.map_or(Ok(None), |number| releases::get(view, name, number))?;
+    // Undoing a change that never went live opens nothing.
+    let served = serving.map(|it| it.spec.routes).unwrap_or_default();
+    for (route, rule) in &stored.ingress {
+        let is_lost = has_host(&stored.routes, &route.host) && !has_host(&spec.routes, &route.host);
+        if is_lost
+            && has_host(&served, &route.host)
+            && let Some((option, open)) = unset_option(spec, "", &route.path, rule)
+        {
+            let reason = format!(
+                "it also protects the default hostname, which removing the last host would open; first set `{option}` for all \
+                 hosts, or set it to {open} for this host"
+            );
+            return refuse(route, &reason);
+        }
+    }
+    Ok(())
+}
+
+fn check_returning_hosts(
+    view: &dyn View,
+    name: &Name,
+    stored: &Spec,
+    spec: &Spec,
+) -> Result<(), Stop<Refusal>> {
+    for host in spec.hosts().filter(|host| !stored.has_host(host)) {
+        for (path, rule) in FormerHosts::read(view, name)?.get(host).into_iter().flatten() {
+            if let Some((option, open)) = unset_option(spec, host, path, rule) {
+                let route = Route {
+                    host: host.to_owned(),
+                    path: path.clone(),
+                };
+                let reason = format!(
+                    "the host had `{option}` when it was removed; to add the host again, set `{option}` for it too ({open} opens it)"
+                );
+                return refuse(&route, &reason);
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Whether a change would let visitors reach the app without the restriction of `host`: at a new host, or at the built-in one.

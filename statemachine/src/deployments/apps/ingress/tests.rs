@@ -71,32 +71,74 @@ fn rules_that_cannot_be_enforced_are_refused() {
     assert!(refusal(&published).contains("port 8000 would bypass"));
 }
 
+/// An app with these hosts. `!` after a name restricts it, `?` exempts it, `>` redirects it, and `*` restricts all hosts.
+fn with_hosts(hosts: &str) -> Spec {
+    use serde_json::json;
+    let places = hosts
+        .split(' ')
+        .map(|it| (it, format!("{}/", it.trim_end_matches(['!', '?', '>', '*']))));
+    let places = Vec::from_iter(places);
+    let rules = places.iter().filter_map(|(host, place)| {
+        let rule = match host.chars().last()? {
+            '!' | '*' => json!({"allow_from": ["10.0.0.0/8"]}),
+            '?' => json!({"allow_from": ["any"]}),
+            '>' => json!({"redirect": "elsewhere.example"}),
+            _ => return None,
+        };
+        Some((place.as_str(), rule))
+    });
+    let mut spec = app(&Vec::from_iter(rules));
+    let routes = places.iter().map(|(_, place)| route(place));
+    spec.routes = routes.filter(|it| !it.host.is_empty()).collect();
+    spec.routes.sort();
+    spec
+}
+
 #[test]
 fn a_rollback_neither_opens_nor_closes_a_host() {
-    use serde_json::json;
-    let office = || json!({"allow_from": ["10.0.0.0/8"]});
-    let redirect = || json!({"redirect": "shop.example"});
-    let mut declared = app(&[("admin.example/", office()), ("www.example/", redirect())]);
-    declared.routes.push(route("www.example/"));
+    // The declarations in their order, and the result of a rollback to the first.
+    for (history, expected) in [
+        ("admin! shop, shop", "admin! shop"),
+        ("admin! shop, office! shop", "admin! shop"),
+        ("admin! www, admin! shop", "admin! www"),
+        ("admin! shop, admin!", "admin! shop"),
+        ("shop, admin! shop", "admin! shop"),
+        ("www, shop, admin! shop", "admin! www"),
+        ("* www?, * shop?", "* www?"),
+        ("old shop, admin! shop www>", "admin! old shop www>"),
+        // The owner has closed the last open host.
+        ("old, new!", "old!"),
+        ("old, new, new!", "old!"),
+        ("admin! old shop, admin! shop, admin! shop!", "admin! old! shop!"),
+        ("* www?, * shop?, * shop", "* www"),
+        ("wiki! www>, wiki!", "wiki! www!"),
+        // The owner has opened the host before removing it.
+        ("admin! shop, shop, admin? shop, shop", "admin? shop"),
+    ] {
+        let specs = Vec::from_iter(history.split(", ").map(with_hosts));
+        let mut former = FormerHosts::default();
+        for [before, after] in specs.array_windows() {
+            former.follow(before, after);
+        }
+        let restored = specs[0].to_declaration(specs.last().expect("has one"), &former);
+        let expected = with_hosts(expected);
+        assert_eq!(
+            (restored.routes, restored.ingress),
+            (expected.routes, expected.ingress),
+            "{history}"
+        );
+    }
+}
 
-    let mut released = app(&[]);
-    released.routes = vec![route("old.example/"), route("shop.example/")];
-    let renamed = released.to_declaration(&declared);
-    assert_eq!(
-        renamed.routes,
-        ["old.example/", "shop.example/", "www.example/"].map(route)
-    );
-    assert_eq!(
-        renamed.ingress,
-        app(&[("old.example/", office()), ("www.example/", redirect())]).ingress
-    );
-
-    released.routes = vec![route("shop.example/")];
-    let earlier = released.to_declaration(&declared);
-    assert_eq!(
-        (earlier.routes, earlier.ingress),
-        (declared.routes, declared.ingress)
-    );
+#[test]
+fn a_service_that_yields_its_last_host_keeps_its_restriction() {
+    let before = with_hosts("wiki!");
+    let mut spec = Spec {
+        routes: Vec::new(),
+        ..before.clone()
+    };
+    spec.drop_rules_of_lost_hosts(&before);
+    assert_eq!(spec.ingress, with_hosts("*").ingress);
 }
 
 #[test]

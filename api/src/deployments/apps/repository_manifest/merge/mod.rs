@@ -108,7 +108,7 @@ pub(super) fn merge(names: &Names<'_>, stored: &apps::Spec, text: Option<&str>) 
         });
     };
     warnings.extend(keep_auth(stored, &mut last, &file));
-    warnings.extend(keep_restrictions(stored, &mut last, &file));
+    warnings.extend(keep_restrictions(stored, &mut last, &file, Unchanged::Kept));
     let merged_by = |unchanged| {
         let mut fields = fields_of(&Spec::convert_from(stored.clone()));
         merge_fields(&mut fields, (&last, &file), "", unchanged);
@@ -166,14 +166,22 @@ fn keep_auth(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Option<St
 }
 
 /// As [`keep_auth`], for the allowed addresses and passwords of ingress rules.
-fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> Vec<String> {
+fn keep_restrictions(
+    stored: &apps::Spec,
+    last: &mut Fields,
+    file: &Fields,
+    unchanged: Unchanged,
+) -> Vec<String> {
     let (mut before, now) = (nested(last, "", "ingress"), nested(file, "", "ingress"));
     // Keeping a restriction without its exemptions would lock visitors out.
     let keeps_all = stored.is_restricted() && !file.contains_key("ingress");
+    let mut merged = fields_of(&Spec::convert_from(stored.clone()));
+    merge_fields(&mut merged, (last, file), "", unchanged);
+    let hosts = hosts(&merged);
     let mut warnings = Vec::new();
     for (route, rule) in &stored.ingress {
         let key = route.to_string();
-        let loses_host = has_host(last, &route.host) && !has_host(file, &route.host);
+        let loses_host = stored.has_host(&route.host) && !hosts.contains(&route.host);
         for (option, restricts, open) in [
             ("allow_from", rule.limits_addresses(), "[any]"),
             ("basic_auth", rule.password_secret().is_some(), "''"),
@@ -181,15 +189,13 @@ fn keep_restrictions(stored: &apps::Spec, last: &mut Fields, file: &Fields) -> V
             let Some(Value::Object(earlier)) = before.get_mut(&key) else {
                 continue;
             };
-            let has_moved = now.iter().any(|(other, rule)| {
-                let host = other
-                    .find('/')
-                    .filter(|at| other[*at..] == route.path)
-                    .map(|at| &other[..at]);
-                host.is_some_and(|host| host.is_empty() || loses_host)
-                    && rule.get(option) == earlier.get(option)
-            });
-            let is_dropped = now.get(&key).is_none_or(|rule| rule[option].is_null()) && !has_moved;
+            let value_at = |host: &str| now.get(&format!("{host}{}", route.path))?.get(option);
+            // A new host may be the same one under another name.
+            let mut added = hosts.iter().filter(|host| !stored.has_host(host));
+            let is_obsolete = value_at("").is_some_and(|it| Some(it) == earlier.get(option))
+                || (loses_host
+                    && (!restricts || added.all(|host| value_at(host).is_some_and(|it| !it.is_null()))));
+            let is_dropped = now.get(&key).is_none_or(|rule| rule[option].is_null()) && !is_obsolete;
             if is_dropped && (restricts || keeps_all) && earlier.remove(option).is_some() && restricts {
                 warnings.push(format!(
                     "the app keeps `{option}` for `{key}`; to remove it, set `{option}: {open}`"
@@ -210,7 +216,7 @@ fn protect_new_hosts(merged: &mut Fields, stored: &apps::Spec, file: &Fields) {
         for (key, rule) in object(file, field) {
             let key = IngressRule::normalize_key(&key);
             let host = key.split('/').next().unwrap_or_default();
-            if !stored.has_host(host) && has_host(merged, host) {
+            if !stored.has_host(host) && hosts(merged).contains(host) {
                 rules.retain(|other, _| IngressRule::normalize_key(other) != key);
                 rules.insert(key, rule);
             }
@@ -226,17 +232,18 @@ fn host_of(route: &Value) -> Option<String> {
     Some(route["host"].as_str()?.trim_end_matches('.').to_lowercase())
 }
 
-/// Whether a file gives the app or one of its environments a route with this host.
-fn has_host(file: &Fields, host: &str) -> bool {
-    let environments = object(file, "environments");
+/// The hosts of the app and of its environments.
+fn hosts(fields: &Fields) -> BTreeSet<String> {
+    let environments = object(fields, "environments");
     let lists = environments
         .values()
         .filter_map(|it| it.get("routes"))
-        .chain(file.get("routes"));
+        .chain(fields.get("routes"));
     lists
         .filter_map(Value::as_array)
         .flatten()
-        .any(|route| host_of(route).is_some_and(|it| it == host))
+        .filter_map(host_of)
+        .collect()
 }
 
 /// Merges a complete `spec` that was generated from a Compose file. Also returns warnings about settings that override the file.
@@ -254,7 +261,7 @@ pub(crate) fn merge_generated(stored: &apps::Spec, file: &Fields) -> (Value, Vec
     }
     let kept_auth = keep_auth(stored, &mut last, file)
         .into_iter()
-        .chain(keep_restrictions(stored, &mut last, file));
+        .chain(keep_restrictions(stored, &mut last, file, Unchanged::Reset));
     fields.retain(|name, _| !SOURCES.contains(&name.as_str()));
     merge_fields(&mut fields, (&last, file), "", Unchanged::Reset);
     let mut overridden = Vec::new();

@@ -206,6 +206,18 @@ fn a_restriction_moves_with_its_host_and_keeps_its_exemptions() {
 }
 
 #[test]
+fn a_file_can_remove_a_host_with_its_rule_but_not_replace_it_with_an_open_one() {
+    let stored = push(
+        &created(),
+        "{routes: [{host: shop.test}, {host: admin.test}], ingress: {admin.test: {basic_auth: users}}}",
+    );
+    assert!(push(&stored, "{routes: [{host: shop.test}]}").ingress.is_empty());
+    // The rule that stays makes the state machine refuse the change.
+    let renamed = push(&stored, "{routes: [{host: shop.test}, {host: office.test}]}");
+    assert_eq!(renamed.ingress, stored.ingress);
+}
+
+#[test]
 fn an_option_without_a_value_keeps_its_restriction() {
     let stored = push(
         &created(),

@@ -1,0 +1,96 @@
+//! Removing and renaming hosts that have restrictions.
+
+use super::{STRANGER, becomes, responds, shop};
+use crate::running::{json, told};
+use crate::support::Cluster;
+
+const OUTSIDE: [&str; 2] = ["--interface", STRANGER];
+const OFFICE: &str = "--allow-from 127.0.1.0/24";
+
+fn refusal(cluster: &Cluster, command: &str) -> String {
+    cluster.refusal(&Vec::from_iter(command.split(' ')))
+}
+
+/// The command that a refusal recommends.
+fn advice(refusal: &str) -> &str {
+    let command = refusal
+        .split("`onward ")
+        .nth(1)
+        .and_then(|it| it.split('`').next());
+    command.unwrap_or_else(|| panic!("no advice in {refusal}"))
+}
+
+#[test]
+fn a_removed_host_keeps_its_rules() {
+    let (cluster, _source) = shop(&[]);
+    told(
+        &cluster,
+        &format!("app set shop --route admin.test --for admin.test {OFFICE}"),
+    );
+    let refused = refusal(&cluster, "app set shop --route admin.test- --route office.test");
+    assert!(
+        refused.contains("change the host and its rules together"),
+        "{refused}"
+    );
+
+    // The release serves both hosts until the next deploy.
+    let refused = refusal(&cluster, "domain remove shop admin.test");
+    told(&cluster, &format!("{} --no-deploy", advice(&refused)));
+    told(
+        &cluster,
+        "app set shop --route shop.test- --route store.test --no-deploy",
+    );
+    becomes(&cluster, "store.test/", &OUTSIDE, &["503 Service"]);
+    responds(&cluster, "shop.test/", &OUTSIDE, &["200 OK"]);
+    responds(&cluster, "admin.test/", &OUTSIDE, &["403 Forbidden"]);
+    responds(
+        &cluster,
+        "admin.test/",
+        &["--interface", "127.0.1.5"],
+        &["200 OK"],
+    );
+
+    told(&cluster, "app set shop --env DEPLOY=1");
+    becomes(&cluster, "admin.test/", &OUTSIDE, &["404 Not Found"]);
+    let refused = refusal(&cluster, "app set shop --route admin.test");
+    assert!(
+        refused.contains("had `allow_from` when it was removed"),
+        "{refused}"
+    );
+
+    told(&cluster, "rollback shop");
+    becomes(&cluster, "shop.test/", &OUTSIDE, &["200 OK"]);
+    responds(&cluster, "admin.test/", &OUTSIDE, &["403 Forbidden"]);
+    let rules = json(&cluster, "app get shop")["spec"]["ingress"].clone();
+    assert_eq!(
+        rules,
+        serde_json::json!({"admin.test/": {"allow_from": ["127.0.1.0/24"]}})
+    );
+
+    let command = "app set shop --route shop.test- --route admin.test- --unset ingress.admin.test/";
+    let refused = refusal(&cluster, command);
+    assert!(refused.contains("protects the default hostname"), "{refused}");
+}
+
+#[test]
+fn an_environment_keeps_its_restriction() {
+    let (cluster, source) = shop(&[
+        "environments: {stage: {routes: [{host: stage.test}]}}",
+        "ingress: {stage.test: {allow_from: [127.0.1.0/24]}}",
+    ]);
+    source.deploy(&cluster, "shop-stage");
+    let command = "app set shop --unset environments.stage.routes --unset ingress.stage.test/";
+    let refused = refusal(&cluster, command);
+    assert!(refused.contains("protects the default hostname"), "{refused}");
+
+    told(
+        &cluster,
+        advice(&refusal(&cluster, "app set shop --unset environments.stage")),
+    );
+    told(&cluster, "app set shop-stage --header X-Alone:yes");
+    for host in ["stage.test", "shop-stage.apps.onward.internal"] {
+        let place = format!("{host}/");
+        becomes(&cluster, &place, &["--interface", "127.0.1.5"], &["x-alone: yes"]);
+        responds(&cluster, &place, &OUTSIDE, &["403 Forbidden"]);
+    }
+}
