@@ -1,7 +1,7 @@
 //! Removing and renaming hosts that have restrictions.
 
 use super::{STRANGER, becomes, responds, shop};
-use crate::running::{json, told};
+use crate::running::{RUN, json, manifest, told};
 use crate::support::Cluster;
 
 const OUTSIDE: [&str; 2] = ["--interface", STRANGER];
@@ -27,11 +27,9 @@ fn a_removed_host_keeps_its_rules() {
         &cluster,
         &format!("app set shop --route admin.test --for admin.test {OFFICE}"),
     );
-    let refused = refusal(&cluster, "app set shop --route admin.test- --route office.test");
-    assert!(
-        refused.contains("change the host and its rules together"),
-        "{refused}"
-    );
+    let rename = "app set shop --route admin.test- --route office.test --unset ingress.admin.test/";
+    let refused = refusal(&cluster, rename);
+    assert!(refused.contains("set `allow_from` for the new host"), "{refused}");
 
     // The release serves both hosts until the next deploy.
     let refused = refusal(&cluster, "domain remove shop admin.test");
@@ -93,4 +91,17 @@ fn an_environment_keeps_its_restriction() {
         becomes(&cluster, &place, &["--interface", "127.0.1.5"], &["x-alone: yes"]);
         responds(&cluster, &place, &OUTSIDE, &["403 Forbidden"]);
     }
+
+    // Another environment has only the restriction that it inherits from the app's host.
+    let file = manifest(
+        &cluster,
+        "shop",
+        &[RUN, "volumes: {media: media}", "environments: {test: {}}", "ingress: {shop.test: {allow_from: [127.0.1.0/24]}}"],
+    );
+    told(&cluster, &format!("apply -f {file}"));
+    told(&cluster, "app set shop --route www.test --for www.test --allow-from any --no-deploy");
+    let refused = refusal(&cluster, "app set shop --route shop.test- --unset ingress.shop.test/");
+    assert!(refused.contains("protects the environments and previews"), "{refused}");
+    let refused = refusal(&cluster, "app set shop --route www.test- --route new.test");
+    assert!(refused.contains("move the rule to the new host"), "{refused}");
 }

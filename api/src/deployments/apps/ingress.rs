@@ -90,20 +90,10 @@ pub(crate) fn with_redirected_hosts(mut spec: apps::Spec) -> apps::Spec {
 /// The warning for a change that drops allowed addresses or a password without saying who may get in instead.
 pub(super) fn opening_warning(app: &apps::Name, stored: &apps::Spec, spec: &apps::Spec) -> Option<String> {
     let none = apps::IngressRule::default();
-    let has_rule = |host: &str| {
-        spec.ingress
-            .iter()
-            .any(|(route, it)| route.host == host && it.declares_access())
-    };
-    let adds_open_host = spec.hosts().any(|host| !stored.has_host(host) && !has_rule(host));
-    // A removed host keeps its rules, but the new one may be meant to replace it.
-    let mut rules = stored.ingress.iter();
-    let is_relevant =
-        |host: &str| host.is_empty() || spec.has_host(host) || !stored.has_host(host) || adds_open_host;
+    // A removed host keeps its rules.
+    let is_removed = |host: &str| stored.has_host(host) && !spec.has_host(host);
+    let mut rules = stored.ingress.iter().filter(|(route, _)| !is_removed(&route.host));
     rules.find_map(|(route, before)| {
-        if !is_relevant(&route.host) {
-            return None;
-        }
         let after = spec.ingress.get(route).unwrap_or(&none);
         let lost = if before.limits_addresses() && after.allow_from.is_none() {
             "allowed addresses"

@@ -177,7 +177,7 @@ fn declare(
                 ),
             });
         }
-        super::ingress::scope::check_last_host(view, name, &before.spec, &spec).map_err(within(name))?;
+        super::ingress::scope::check_lost_hosts(view, name, &before.spec, &spec).map_err(within(name))?;
         spec.paused = before.spec.paused;
     } else if let Some(rules) = super::auth::retained(view, name, &spec)? {
         // Its rules come from its parent, so it cannot inherit those of the deleted app.

@@ -52,9 +52,11 @@ impl FormerHosts {
                 self.0.push((host.to_owned(), access));
             }
         }
+        // A host that returns with the rules that it had changes nothing for the others.
+        let is_back = |host: &str| self.get(host).is_some_and(|had| *had == access_of(&after.ingress, host));
         let remaining = |spec: &Spec| {
             let mut rules = access_rules(&spec.ingress);
-            rules.retain(|route, _| !removed.contains(route.host.as_str()));
+            rules.retain(|route, _| !removed.contains(route.host.as_str()) && !is_back(&route.host));
             rules
         };
         let changes_access = remaining(before) != remaining(after);
@@ -81,8 +83,7 @@ impl FormerHosts {
                     path: path.clone(),
                 };
                 let own = rules.entry(route).or_default();
-                own.allow_from = own.allow_from.take().or_else(|| rule.allow_from.clone());
-                own.basic_auth = own.basic_auth.take().or_else(|| rule.basic_auth.clone());
+                (own.allow_from, own.basic_auth) = (rule.allow_from.clone(), rule.basic_auth.clone());
             }
         } else if declared.entrances().all(|it| declared.restricts_host(it)) {
             for (route, rule) in &declared.ingress {

@@ -187,7 +187,7 @@ impl Spec {
     }
 
     /// The hosts of the routes of the app and its environments.
-    pub fn hosts(&self) -> impl Iterator<Item = &str> {
+    fn hosts(&self) -> impl Iterator<Item = &str> {
         let of_environments = self.delivery.environments.values().flat_map(|it| &it.routes);
         self.routes
             .iter()

@@ -3,7 +3,7 @@
 //!
 //! Texts that this file puts into refusals are frozen: see `compat::wording`.
 
-use super::{FormerHosts, has_host};
+use super::{FormerHosts, IngressRules, has_host};
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::hosts::Hosts;
 use crate::deployments::apps::{IngressRule, Name, Refusal, Route, Spec, query};
@@ -24,16 +24,14 @@ pub(in crate::deployments::apps) fn check(
     spec: &Spec,
 ) -> Result<(), Stop<Refusal>> {
     if let Some(stored) = stored {
-        check_last_host(view, name, stored, spec)?;
+        check_lost_hosts(view, name, stored, spec)?;
         check_returning_hosts(view, name, stored, spec)?;
     }
     for (route, rule) in &spec.ingress {
         let before = stored.and_then(|it| it.ingress.get(route));
         let is_served =
             route.host.is_empty() || spec.has_host(&route.host) || hosts.app_above(&route.host).is_some();
-        let may_stay = stored.zip(before).is_some_and(|(stored, before)| {
-            !rule.restricts() || (before == rule && !changes_hosts(stored, spec, &route.host))
-        });
+        let may_stay = before == Some(rule) && stored.is_some_and(|it| !changes_hosts(it, spec, &route.host));
         if !is_served && !may_stay {
             let mut reason =
                 "the app has no route with this host; correct the host, or add the route".to_owned();
@@ -45,7 +43,7 @@ pub(in crate::deployments::apps) fn check(
                          `onward app set {name}{flags}`"
                     ),
                     None => {
-                        "the app would have no route with this host; change the host and its rules together"
+                        "the app would have no route with this host; in the same change, move the rule to the new host or remove it"
                             .to_owned()
                     }
                 };
@@ -86,19 +84,18 @@ fn removal_flags(stored: &Spec, spec: &Spec, host: &str) -> Option<String> {
     spec.hosts().all(|it| stored.has_host(it)).then_some(flags)
 }
 
-/// An option with which `rule` kept visitors from a path, and which `spec` does not set there, with the value that opens it.
+/// An option with which `rule` kept visitors from a path, and which `rules` do not set there, with the value that opens it.
 fn unset_option(
-    spec: &Spec,
+    rules: &IngressRules,
     host: &str,
     path: &str,
     rule: &IngressRule,
 ) -> Option<(&'static str, &'static str)> {
     let covers = |route: &Route| {
         let rest = path.strip_prefix(route.path.trim_end_matches('/'));
-        (route.host.is_empty() || route.host == host)
-            && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
+        (route.host.is_empty() || route.host == host) && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
     };
-    let mut rules = spec.ingress.iter().filter(|(route, _)| covers(route));
+    let mut rules = rules.iter().filter(|(route, _)| covers(route));
     if rule.limits_addresses() && !rules.clone().any(|(_, it)| it.allow_from.is_some()) {
         Some(("allow_from", "`any`"))
     } else if rule.password_secret().is_some() && !rules.any(|(_, it)| it.basic_auth.is_some()) {
@@ -108,32 +105,46 @@ fn unset_option(
     }
 }
 
-/// The default hostname has the restrictions of the app's hosts, so it would become the only one, and open.
-pub(in crate::deployments::apps) fn check_last_host(
+/// Refuses to remove a restricted host if that opens what its restriction has protected too.
+pub(in crate::deployments::apps) fn check_lost_hosts(
     view: &dyn View,
     name: &Name,
     stored: &Spec,
     spec: &Spec,
 ) -> Result<(), Stop<Refusal>> {
-    if !stored.is_restricted() || spec.routes.iter().any(|it| !spec.redirects(it)) {
+    if !stored.is_restricted() {
         return Ok(());
     }
     let serving = instances::serving(view, name)?.and_then(|it| it.release);
     let serving = serving.map_or(Ok(None), |number| releases::get(view, name, number))?;
     // Undoing a change that never went live opens nothing.
     let served = serving.map(|it| it.spec.routes).unwrap_or_default();
-    for (route, rule) in &stored.ingress {
-        let is_lost = has_host(&stored.routes, &route.host) && !has_host(&spec.routes, &route.host);
-        if is_lost
-            && has_host(&served, &route.host)
-            && let Some((option, open)) = unset_option(spec, "", &route.path, rule)
-        {
+    let is_lost = |host| has_host(&served, host) && has_host(&stored.routes, host) && !has_host(&spec.routes, host);
+    let entrances = Vec::from_iter(spec.routes.iter().filter(|it| !spec.redirects(it)));
+    let added = Vec::from_iter(entrances.iter().filter(|it| !stored.has_host(&it.host)));
+    let has_rule = |host: &str| spec.ingress.iter().any(|(route, it)| route.host == host && it.declares_access());
+    for (route, rule) in stored.ingress.iter().filter(|(route, _)| is_lost(&route.host)) {
+        let unset = |rules: &IngressRules| unset_option(rules, "", &route.path, rule);
+        let Some((option, open)) = unset(&spec.ingress) else {
+            continue;
+        };
+        let exposed = if let Some(new) = added.first().filter(|_| !added.iter().any(|it| has_rule(&it.host))) {
             let reason = format!(
-                "it also protects the default hostname, which removing the last host would open; first set `{option}` for all \
-                 hosts, or set it to {open} for this host"
+                "the new host `{}` would replace this one without its restriction; set `{option}` for the new host ({open} opens it)",
+                new.host
             );
             return refuse(route, &reason);
-        }
+        } else if entrances.is_empty() {
+            "the default hostname"
+        } else if unset(&spec.inherited_ingress(&[])).is_some() && !query::children(view, name)?.is_empty() {
+            "the environments and previews"
+        } else {
+            continue;
+        };
+        let reason = format!(
+            "it also protects {exposed}, which removing the host would open; set `{option}` for all hosts ({open} opens them)"
+        );
+        return refuse(route, &reason);
     }
     Ok(())
 }
@@ -146,7 +157,7 @@ fn check_returning_hosts(
 ) -> Result<(), Stop<Refusal>> {
     for host in spec.hosts().filter(|host| !stored.has_host(host)) {
         for (path, rule) in FormerHosts::read(view, name)?.get(host).into_iter().flatten() {
-            if let Some((option, open)) = unset_option(spec, host, path, rule) {
+            if let Some((option, open)) = unset_option(&spec.ingress, host, path, rule) {
                 let route = Route {
                     host: host.to_owned(),
                     path: path.clone(),

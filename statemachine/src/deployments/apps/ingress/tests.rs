@@ -102,6 +102,7 @@ fn a_rollback_neither_opens_nor_closes_a_host() {
         ("admin! shop, office! shop", "admin! shop"),
         ("admin! www, admin! shop", "admin! www"),
         ("admin! shop, admin!", "admin! shop"),
+        ("admin! shop, admin!, shop, admin!", "admin! shop"),
         ("shop, admin! shop", "admin! shop"),
         ("www, shop, admin! shop", "admin! www"),
         ("* www?, * shop?", "* www?"),

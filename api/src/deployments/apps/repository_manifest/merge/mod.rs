@@ -189,12 +189,9 @@ fn keep_restrictions(
             let Some(Value::Object(earlier)) = before.get_mut(&key) else {
                 continue;
             };
-            let value_at = |host: &str| now.get(&format!("{host}{}", route.path))?.get(option);
-            // A new host may be the same one under another name.
-            let mut added = hosts.iter().filter(|host| !stored.has_host(host));
-            let is_obsolete = value_at("").is_some_and(|it| Some(it) == earlier.get(option))
-                || (loses_host
-                    && (!restricts || added.all(|host| value_at(host).is_some_and(|it| !it.is_null()))));
+            let everywhere = now.get(&route.path).and_then(|it| it.get(option));
+            // The state machine decides whether a host may go.
+            let is_obsolete = loses_host || everywhere.is_some_and(|it| Some(it) == earlier.get(option));
             let is_dropped = now.get(&key).is_none_or(|rule| rule[option].is_null()) && !is_obsolete;
             if is_dropped && (restricts || keeps_all) && earlier.remove(option).is_some() && restricts {
                 warnings.push(format!(

@@ -206,15 +206,12 @@ fn a_restriction_moves_with_its_host_and_keeps_its_exemptions() {
 }
 
 #[test]
-fn a_file_can_remove_a_host_with_its_rule_but_not_replace_it_with_an_open_one() {
+fn a_file_can_remove_a_host_with_its_rule() {
     let stored = push(
         &created(),
         "{routes: [{host: shop.test}, {host: admin.test}], ingress: {admin.test: {basic_auth: users}}}",
     );
     assert!(push(&stored, "{routes: [{host: shop.test}]}").ingress.is_empty());
-    // The rule that stays makes the state machine refuse the change.
-    let renamed = push(&stored, "{routes: [{host: shop.test}, {host: office.test}]}");
-    assert_eq!(renamed.ingress, stored.ingress);
 }
 
 #[test]
