@@ -88,7 +88,7 @@ shellcheck:
 
 .PHONY: ruff
 ruff:
-	"$$(scripts/install-tool ruff)/ruff" check --no-cache --line-length 120 jepsen/site/programs
+	"$$(scripts/install-tool ruff)/ruff" check --no-cache --line-length 120 jepsen/site/programs tests/addons/bucket_client.py
 
 .PHONY: clippy
 clippy: # The features add the simulator and the planted bugs.

@@ -326,6 +326,8 @@ fn start_logging(default: &str) {
         Ok(filter) => (filter, None),
         Err(error) => (EnvFilter::new(default), Some(error)),
     };
+    // The S3 library logs every 404 as an error, and signatures and form fields at lower levels.
+    let filter = filter.add_directive("s3s=off".parse().expect("is a directive"));
     let logs = tracing_subscriber::fmt()
         .with_env_filter(filter)
         .with_writer(std::io::stderr);

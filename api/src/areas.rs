@@ -55,7 +55,7 @@ areas! {
     AddressPlan "address_plan" = Ipam;
     BootTemplates "boot_templates" = Netboot;
     Objects "objects" = Objects;
-    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons, Agents, Pools, Trash, Operations;
+    Apps "apps" = Apps, AppData, Nodes, Jobs, Addons, Agents, Pools, Trash, Operations, Buckets;
     Builds "builds" = Builds;
     Releases "releases" = Releases;
     Rollouts "rollouts" = Instances;

@@ -57,7 +57,11 @@ query! {
 impl Done {
     /// Answers with the operation that carries out the request.
     pub(crate) fn answer_receipt(&self) -> Answer {
-        let operation = match self.reply {
+        let reply = match &self.reply {
+            Reply::Batch(replies) => replies.first().unwrap_or(&Reply::None),
+            reply => reply,
+        };
+        let operation = match reply {
             Reply::AppData(data::Reply::Operation(id)) | Reply::Operations(site::Reply::Operation(id)) => {
                 Some(id.0)
             }

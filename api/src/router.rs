@@ -149,6 +149,7 @@ pub(crate) fn routes() -> Routes {
         deployments::addon_copies::routes,
         deployments::addon_members::routes,
         deployments::addon_shares::routes,
+        deployments::buckets::routes,
         deployments::addons::routes,
         deployments::addresses::routes,
         deployments::backups::routes,

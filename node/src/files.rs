@@ -91,6 +91,11 @@ pub trait FileStore: Files {
     /// The data of a ZODB record, verified against its digest.
     fn read_record(&self, range: SegmentRange) -> BoxFuture<'_, Result<Vec<u8>, FilesError>>;
 
+    /// The size of content that is on this node, even if nothing refers to it any more.
+    fn local_size(&self, _digest: Digest) -> Option<u64> {
+        None
+    }
+
     /// Keeps this node from deleting unreferenced content for the next minute.
     fn pause_cleanup(&self) {}
 

@@ -6,6 +6,7 @@ pub mod alarms;
 pub mod applier;
 mod apps;
 mod backups;
+pub mod buckets;
 mod cluster;
 mod commands;
 mod controllers;

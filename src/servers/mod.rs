@@ -252,6 +252,7 @@ impl Bound {
         node.drive(files::offload::LocalCopies::new(file_store));
         node.drive(Packs::new(files.clone()));
         node.drive(LostTransactions);
+        node.start_buckets(&apps, files.clone());
         let drain = Drain::default();
         for task in apps.start(ingress, drain.clone(), node.stop.clone()) {
             node.running.spawn(task);
@@ -331,6 +332,7 @@ impl Bound {
             cluster_name: own.cluster.clone(),
             host_names: http::names::names(own),
             keys: node.keys.clone(),
+            secrets: context().secrets,
             renewal,
             releases: node.start_upgrades(files)?,
             check: check_content,
@@ -472,6 +474,15 @@ impl Node {
         store.configure_offload(&self.layers.own.offload)?;
         self.drive(replication);
         Ok(store)
+    }
+
+    fn start_buckets(&self, apps: &Deployments, files: Arc<dyn FileStore>) {
+        let server = onward_servers_s3::Server::new(self.context.for_clients(), files, apps.host.apps());
+        apps.host.ingress.reach().serve_buckets(server.service());
+        self.spawn(async move {
+            let _server = server;
+            std::future::pending::<()>().await;
+        });
     }
 
     fn start_access(&self) -> Option<Arc<Renewal>> {

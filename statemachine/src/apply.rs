@@ -5,7 +5,7 @@ use crate::access::authorize;
 use crate::areas::{Command, Event, Refusal, Reply, decide, evolve};
 use crate::core::mutant::{self, Mutant};
 use crate::core::{Accepted, Actor, Context, Decision, Fault, Millis, Revision, Stop, Txn, View, codec};
-use crate::deployments::{instances, trash};
+use crate::deployments::{buckets, instances, trash};
 use crate::log::idempotency::{self, Checksum};
 use crate::log::{Envelope, Outcome, journal, system};
 use crate::services::kv;
@@ -108,6 +108,7 @@ pub fn apply_entry(txn: &mut Txn<'_>, revision: Revision, entry: Entry) -> Resul
             }
             kv::retention::drop_unlogged(txn, &mut events)?;
             objects::drop_unlogged(txn, &mut events)?;
+            events.retain(|event| !matches!(event, Event::Buckets(buckets::Event::Changed { .. })));
             if !events.is_empty() {
                 let Context { actor, now: at, .. } = ctx;
                 let record = journal::Record {

@@ -93,6 +93,8 @@ areas! {
     Trash: deployments::trash;
     /// Evacuations of nodes, and purges of teams.
     Operations: operations::site;
+    /// The objects that apps store through the S3 API.
+    Buckets: deployments::buckets;
 }
 
 // The areas that tell the caller more than the revision: new rows go to the end here, too.

@@ -445,3 +445,24 @@ pub const COMPLETED_SERVICES: u8 = 0xdb;
 pub const RETAINED_RESTRICTIONS: u8 = 0xdc;
 /// The allowed addresses and passwords of the hosts that were removed from an app, by app.
 pub const FORMER_HOSTS: u8 = 0xdd;
+
+/// Buckets by name.
+pub const BUCKETS: u8 = 0xde;
+/// The restores in progress, by bucket.
+pub const BUCKET_RESTORES: u8 = 0xdf;
+/// The sizes and counts of each bucket, by bucket.
+pub const BUCKET_USAGE: u8 = 0xe0;
+/// The objects of buckets, by (bucket, key).
+pub const BUCKET_KEYS: u8 = 0xe1;
+/// Replaced objects, by (bucket, key, moment).
+pub const BUCKET_VERSIONS: u8 = 0xe2;
+/// The same, by (bucket, moment, key).
+pub const BUCKET_TIMELINE: u8 = 0xe3;
+/// Multipart uploads, by (bucket, key, upload).
+pub const BUCKET_UPLOADS: u8 = 0xe4;
+/// Their parts, by (bucket, upload, number).
+pub const BUCKET_PARTS: u8 = 0xe5;
+/// The latest content that was added without an event, by number.
+pub const FILE_ARRIVALS: u8 = 0xe6;
+/// The number of such arrivals, one row.
+pub const FILES_ARRIVED: u8 = 0xe7;

@@ -2,6 +2,7 @@
 
 mod archive;
 mod backups;
+mod buckets;
 mod health;
 pub mod hooks;
 mod naming;

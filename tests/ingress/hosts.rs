@@ -96,12 +96,26 @@ fn an_environment_keeps_its_restriction() {
     let file = manifest(
         &cluster,
         "shop",
-        &[RUN, "volumes: {media: media}", "environments: {test: {}}", "ingress: {shop.test: {allow_from: [127.0.1.0/24]}}"],
+        &[
+            RUN,
+            "volumes: {media: media}",
+            "environments: {test: {}}",
+            "ingress: {shop.test: {allow_from: [127.0.1.0/24]}}",
+        ],
     );
     told(&cluster, &format!("apply -f {file}"));
-    told(&cluster, "app set shop --route www.test --for www.test --allow-from any --no-deploy");
-    let refused = refusal(&cluster, "app set shop --route shop.test- --unset ingress.shop.test/");
-    assert!(refused.contains("protects the environments and previews"), "{refused}");
+    told(
+        &cluster,
+        "app set shop --route www.test --for www.test --allow-from any --no-deploy",
+    );
+    let refused = refusal(
+        &cluster,
+        "app set shop --route shop.test- --unset ingress.shop.test/",
+    );
+    assert!(
+        refused.contains("protects the environments and previews"),
+        "{refused}"
+    );
     let refused = refusal(&cluster, "app set shop --route www.test- --route new.test");
     assert!(refused.contains("move the rule to the new host"), "{refused}");
 }

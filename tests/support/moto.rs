@@ -4,6 +4,22 @@ use super::{free_ports, http_client};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+/// The Python that has moto and boto3.
+pub fn python() -> String {
+    let installed = Command::new("scripts/install-test-servers")
+        .output()
+        .expect("scripts/install-test-servers runs");
+    assert!(
+        installed.status.success(),
+        "the servers of `scripts/install-deps integration` are missing: {}",
+        String::from_utf8_lossy(&installed.stderr)
+    );
+    String::from_utf8(installed.stdout)
+        .expect("UTF-8")
+        .trim()
+        .to_owned()
+}
+
 pub struct Moto {
     pub child: Child,
     pub log: PathBuf,
@@ -13,19 +29,10 @@ pub struct Moto {
 
 impl Moto {
     pub fn spawn(dir: &Path, scheme: &str, arguments: &[&str]) -> Moto {
-        let python = Command::new("scripts/install-test-servers")
-            .output()
-            .expect("scripts/install-test-servers runs");
-        assert!(
-            python.status.success(),
-            "the servers of `scripts/install-deps integration` are missing: {}",
-            String::from_utf8_lossy(&python.stderr)
-        );
-        let python = String::from_utf8(python.stdout).expect("UTF-8");
         let [address] = free_ports();
         let log = dir.join("moto.log");
         let file = std::fs::File::create(&log).expect("a log");
-        let child = Command::new(python.trim())
+        let child = Command::new(python())
             .args([
                 "-m",
                 "moto.server",

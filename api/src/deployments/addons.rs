@@ -15,7 +15,7 @@ use onward_formats::reason::last_line;
 use onward_statemachine::deployments::addons::{self, Id, State, replication};
 use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::data::{self, ArchiveCommand};
-use onward_statemachine::deployments::{agents, instances};
+use onward_statemachine::deployments::{agents, buckets, instances};
 use onward_statemachine::recovery;
 use onward_statemachine::{Command, Fault, View};
 
@@ -113,14 +113,14 @@ async fn list(
             None => addons::list(view)?,
         };
         rows.retain(|(id, _)| view.may_read(Kind::App, id.app.0.as_bytes()));
-        let addons = rows.into_iter().map(|(id, row)| wire_addon(view, id, row));
+        let addons = rows.into_iter().map(|(id, row)| wire_addon(&app, view, id, row));
         Ok(Addons {
             addons: addons.collect::<Result<_, _>>()?,
         })
     });
     let mut found = found.await?;
     if usage == Some(true) {
-        let addons = found.value.addons.iter_mut();
+        let addons = found.value.addons.iter_mut().filter(|it| it.bucket.is_none());
         futures::future::join_all(addons.map(|addon| addon_members::add_usage(&app, addon))).await;
     }
     found.answer()
@@ -133,6 +133,9 @@ fn health(
     service: &addons::Service,
 ) -> Result<(&'static str, Option<String>), Fault> {
     let name = &service.app;
+    if buckets::exists(view, name)? {
+        return super::buckets::health(view, name);
+    }
     let backups = data::backups(view, name)?;
     let directories = data::directories(view, name)?;
     if backups.restoring.is_some() || directories.load().is_some() {
@@ -258,7 +261,7 @@ fn lacks_data(view: &dyn View, app: &Name) -> Result<bool, Fault> {
     Ok(data.waiting_since.is_some() || directories.problem().is_some())
 }
 
-fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Fault> {
+fn wire_addon(app: &App, view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Fault> {
     let service = row.service.as_ref();
     let service_app = match service {
         Some(service) => apps::get(view, &service.app)?.map(|_| service.app.0.clone()),
@@ -302,6 +305,8 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         }
         None => None,
     };
+    let bucket = buckets::of_addon(view, &row)?.map(|bucket| super::buckets::describe(app, view, &bucket));
+    let (bucket, history) = bucket.transpose()?.unzip();
     Ok(Addon {
         name,
         acting_member: acting_member.map(|it| it.0),
@@ -309,10 +314,11 @@ fn wire_addon(view: &dyn View, id: Id, row: addons::Addon) -> Result<Addon, Faul
         options_error: configuration.error,
         backed_up_at: backups.kept.last().map(|it| time(it.at)),
         verified_at: directories.last_verified().map(|(_, it)| time(it.at)),
-        recoverable: super::backups::recoverable(&directories).pop(),
+        recoverable: history.or(super::backups::recoverable(&directories).pop()),
         members: addon_members::members(view, &id)?,
         shared_with: addon_shares::list(view, &id)?,
-        size_bytes: None,
+        size_bytes: bucket.as_ref().map(|it| it.bytes),
+        bucket,
         stuck,
         health,
         health_reason,

@@ -9,6 +9,7 @@ pub(crate) mod addresses;
 pub(crate) mod agents;
 pub(crate) mod apps;
 pub(crate) mod backups;
+pub(crate) mod buckets;
 pub(crate) mod builds;
 pub(crate) mod commands;
 pub(crate) mod data;
@@ -55,6 +56,7 @@ macro_rules! happens_to_app {
 happens_to_app!(
     log::addons::Event,
     log::apps::Event,
+    log::buckets::Event,
     log::builds::Event,
     log::data::Event,
     log::instances::Event,

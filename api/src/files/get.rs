@@ -79,11 +79,18 @@ pub(super) async fn content(
     Params(read): Params<Read>,
 ) -> Answer {
     let digest = convert::digest(&digest)?;
-    let found = app.read(read.fresh, |view| files::content(view, &digest)).await?;
+    let found = app
+        .read(read.fresh, |view| {
+            Ok(files::content(view, &digest)?.map(|it| it.size))
+        })
+        .await?;
+    // A past state lacks the content that only buckets referred to.
+    let of_bucket = read.fresh.at.and_then(|_| store(&app).ok()?.local_size(digest));
+    let found = found.map(|size| size.or(of_bucket));
     let found = found.or_else(|| NOT_FOUND.because(format!("no file found with digest {digest}")))?;
     let read = |from| async move { store(&app)?.read_for_backup(digest, from).await };
     Ok(asked
-        .answer_with(&found, &digest.to_string(), found.value.size, read)
+        .answer_with(&found, &digest.to_string(), found.value, read)
         .await?)
 }
 

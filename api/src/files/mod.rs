@@ -1,6 +1,6 @@
 //! Files of any size.
 
-mod convert;
+pub(crate) mod convert;
 pub(crate) mod get;
 pub(crate) mod offload;
 pub(crate) mod put;

@@ -111,6 +111,7 @@ pub struct Dependencies {
     pub host_names: Vec<String>,
     /// The keys for a joining server; without them, no server can be invited.
     pub keys: Option<KeyRing>,
+    pub secrets: Option<Arc<dyn onward_node::Secrets>>,
     /// Renews the keys.
     pub renewal: Option<Arc<Renewal>>,
     /// The releases that this server accepts.
@@ -163,6 +164,7 @@ impl Dependencies {
             app_metrics: None,
             channel_tester: None,
             log_drains: None,
+            secrets: None,
             alarms_seen: onward_node::FirstSeen::default(),
             census: SharedCensus::default(),
             auditor: None,

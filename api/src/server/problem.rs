@@ -97,7 +97,7 @@ refusals! {
     System, Kv, Catalog, Registry, Ipam, Netboot, Objects, Apps, AppData, Nodes, Jobs, Addons, Builds, Releases,
     Instances, Access, Secrets, Boots, Files, Leases, Progress, Power, Reboots, Assets, Zones, Settings,
     Certificates, Pushes, Agents, Teams, Networks, ServiceAddresses, Pools, Upgrades, Alarms, Recovery,
-    Provisioning, LogDrains, Trash, Operations
+    Provisioning, LogDrains, Trash, Operations, Buckets
 }
 
 /// Every code that the API answers with, those of the edge first.

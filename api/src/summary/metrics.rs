@@ -13,6 +13,7 @@ use onward_statemachine::{Fault, View};
 pub(crate) fn metrics(view: &dyn View, mut count: Count<'_>, own: &[Alarm]) -> Result<Vec<Metric>, Fault> {
     let mut all = condition::metrics(&count.conditions());
     all.extend(of_backups(&count));
+    all.extend(crate::deployments::buckets::metrics(view)?);
     // Metrics only count the alarm about tokens, so it is the same for every caller.
     let tokens = endings::alarm(&AuthorizedView::whole(view), count.now)?;
     count.alarms.extend(

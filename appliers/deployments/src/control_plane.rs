@@ -2,8 +2,10 @@
 
 use crate::addons::{AddonHost, Addons, HealthChecks, Operations, store};
 use crate::agents::AgentLiveness;
+use crate::buckets::BucketMaintenance;
 use crate::config::Apps;
 use crate::evacuations::Evacuations;
+use crate::link::LocalApps;
 use crate::link::{ReplicaLink, batches};
 use crate::scheduler::{LostAfter, Scheduler};
 use crate::snapshot::Snapshots;
@@ -25,6 +27,7 @@ pub struct ControlPlane {
     pub(crate) files: Arc<dyn Files>,
     pub(crate) lost_after: LostAfter,
     pub(crate) config: Live<Apps>,
+    pub(crate) local_apps: LocalApps,
     /// The keys through which the members of databases elect their primaries.
     pub databases: Arc<store::Store>,
 }
@@ -55,6 +58,7 @@ impl ControlPlane {
             databases: store::Store::new(context.clone(), peers),
             lost_after: LostAfter::new(lost_after),
             config: Live::new(config),
+            local_apps: LocalApps::default(),
             agents,
             files,
             context,
@@ -63,13 +67,16 @@ impl ControlPlane {
 
     /// The link for the runner of a node. It does not check whether that node may make a call.
     pub fn link(&self, node: NodeId) -> Arc<dyn Link> {
-        Arc::new(ReplicaLink::new(
-            node,
-            &self.context,
-            Arc::clone(&self.snapshots),
-            Arc::clone(&self.batches),
-            Arc::clone(&self.files),
-        ))
+        Arc::new(
+            ReplicaLink::new(
+                node,
+                &self.context,
+                Arc::clone(&self.snapshots),
+                Arc::clone(&self.batches),
+                Arc::clone(&self.files),
+            )
+            .with_local_apps(self.local_apps.clone()),
+        )
     }
 
     /// `commands` and `host` are those of this server.
@@ -123,6 +130,7 @@ impl Appliers {
             Box::pin(drive(self.health_checks, context.clone())),
             Box::pin(drive(self.expiry, context.clone())),
             Box::pin(drive(self.trash, context.clone())),
+            Box::pin(drive(BucketMaintenance::default(), context.clone())),
             Box::pin(drive(Evacuations, context.clone())),
             Box::pin(drive(TeamLifeCycle, context)),
         );

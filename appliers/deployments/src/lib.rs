@@ -9,6 +9,7 @@ mod addons;
 mod agents;
 mod archives;
 mod autoscaler;
+mod buckets;
 mod control_plane;
 mod desired;
 mod evacuations;
@@ -186,6 +187,9 @@ impl Deployments {
             folder: directory,
             error,
         })?;
+        control_plane
+            .local_apps
+            .get_or_init(|| Arc::downgrade(&host.apps()));
         let deployments = Deployments {
             publisher: Publisher::new(context, files, host.runner.exchange(), scratch),
             host,

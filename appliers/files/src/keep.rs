@@ -9,7 +9,7 @@ use onward_node::alarms::ServerAlarm;
 use onward_node::applier::{Applier, Next, Pass, PassError, Reach, Scope};
 use onward_node::{FilesError, Freshness};
 use onward_statemachine::deployments::data::{self, DirectoryEvent};
-use onward_statemachine::files::{self, Digest, Total, bucket};
+use onward_statemachine::files::{self, Digest, Total, bucket, unlogged};
 use onward_statemachine::{Cursor, Event, Revision, standby};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -32,6 +32,8 @@ const PAGE: usize = 1000;
 pub struct Replication {
     content: Arc<Content>,
     cursor: Cursor,
+    /// The same position, among the content that has no events.
+    arrivals: u64,
     /// The content that could not be fetched, and when that is retried.
     missing: BTreeSet<Digest>,
     retry_at: Instant,
@@ -46,6 +48,7 @@ impl Replication {
         Replication {
             content,
             cursor: Cursor::default(),
+            arrivals: 0,
             missing: BTreeSet::new(),
             retry_at: Instant::now(),
             check_at: Instant::now(),
@@ -112,7 +115,11 @@ impl Applier for Replication {
                 candidates.extend(content_of(event));
                 wal.extend(wal_of(event));
             };
-            Ok((self.cursor.advance(view, Some(changed), visit)?, has_changed))
+            let is_logged = self.cursor.advance(view, Some(changed), visit)?;
+            let arrived = unlogged::since(view, self.arrivals)?;
+            self.arrivals = unlogged::count(view)?;
+            candidates.extend(arrived.iter().flatten());
+            Ok((is_logged && arrived.is_some(), has_changed))
         });
         let now = Instant::now();
         if !is_logged || now >= self.check_at {
@@ -221,14 +228,15 @@ async fn all_missing(content: &Arc<Content>) -> Vec<(Digest, u64)> {
 
 /// Removes old content that nothing refers to. An entry that refers to it may be on its way here, so the newest state is read.
 async fn remove_unneeded(content: &Arc<Content>) -> Result<(), FilesError> {
-    let store = Arc::clone(&content.store);
-    let old = blocking(move || {
-        store.remove_old_partials().map_err(|error| failed(&error))?;
-        store.older_than(GRACE).map_err(|error| failed(&error))
+    let all = Arc::clone(content);
+    let unneeded = blocking(move || {
+        all.store.remove_old_partials().map_err(|error| failed(&error))?;
+        let mut old = all.store.older_than(GRACE).map_err(|error| failed(&error))?;
+        old.retain(|digest| !all.is_referred(*digest));
+        Ok(old)
     })
     .await?;
     let is_unneeded = |digest: &Digest| !content.is_referred(*digest);
-    let unneeded: Vec<_> = old.into_iter().filter(is_unneeded).collect();
     if unneeded.is_empty() {
         return Ok(());
     }

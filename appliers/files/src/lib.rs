@@ -259,6 +259,10 @@ impl Files for Content {
 }
 
 impl FileStore for Content {
+    fn local_size(&self, digest: Digest) -> Option<u64> {
+        self.store.size(digest)
+    }
+
     fn pause_cleanup(&self) {
         self.store.pause_removal();
     }

@@ -12,7 +12,7 @@ use crate::load::{Busy, Meter};
 use crate::routes::{Endpoint, Routes};
 use bytes::Bytes;
 use http::{Request, Response};
-use onward_node::{Members, SERVED_FILES, Serve, SiteResponses, Stream};
+use onward_node::{Members, SERVED_FILES, Serve, SiteResponses, Stream, buckets};
 use onward_statemachine::NodeId;
 use onward_statemachine::deployments::addons::replication::{Port, Via, is_port_name};
 use onward_statemachine::deployments::apps::Name;
@@ -53,6 +53,8 @@ pub struct Reach {
     sites: Option<Arc<dyn SiteResponses>>,
     /// Serves the directories of this node's instances over HTTP.
     files: Arc<OnceLock<Serve>>,
+    /// Serves buckets, on a server.
+    buckets: Arc<OnceLock<Serve>>,
     pub(crate) threads: RelayThreads,
     pub meter: Arc<Meter>,
 }
@@ -155,6 +157,7 @@ impl Reach {
             leases,
             sites: None,
             files: Arc::default(),
+            buckets: Arc::default(),
             threads,
             meter: Arc::default(),
         }
@@ -178,9 +181,32 @@ impl Reach {
         let Some(serve) = self.files.get().filter(|_| node == self.node) else {
             return within(2 * CONNECT, self.members.connect(node, SERVED_FILES)).await;
         };
-        let (client, server) = tokio::io::duplex(PIPE_BYTES);
-        tokio::spawn(serve(Box::new(server)));
-        Ok(Box::new(client))
+        Ok(connect_locally(serve))
+    }
+
+    /// Offers buckets to all nodes.
+    pub fn serve_buckets(&self, serve: Serve) {
+        self.members.serve(buckets::SERVICE, Arc::clone(&serve));
+        let _ = self.buckets.set(serve);
+    }
+
+    /// Any server that has a majority can serve a bucket, so this node does if it can.
+    async fn connect_to_bucket(&self, bucket: &Name) -> io::Result<Stream> {
+        let mut local = self.buckets.get().map(connect_locally);
+        if let Some(stream) = &mut local
+            && stream.read_u8().await.is_err()
+        {
+            local = None;
+        }
+        let mut stream = match local {
+            Some(stream) => stream,
+            None => {
+                databases::connect_to_first(&self.members, self.routes.servers(), buckets::SERVICE).await?
+            }
+        };
+        stream.write_all(format!("{bucket}\n").as_bytes()).await?;
+        stream.flush().await?;
+        Ok(stream)
     }
 
     /// The response of a static site on this node, if it is in memory.
@@ -231,7 +257,7 @@ impl Reach {
     pub(crate) async fn connect_to_store(&self) -> io::Result<Stream> {
         within(
             CONNECT,
-            databases::connect_to_leader(&self.members, self.routes.servers(), STORE_SERVICE),
+            databases::connect_to_first(&self.members, self.routes.servers(), STORE_SERVICE),
         )
         .await
     }
@@ -333,6 +359,9 @@ impl Reach {
 
     /// Connects to an instance, at this port of its container or else at its serving port.
     async fn connect_to(&self, route: &Name, active: &Active, port: Option<u16>) -> io::Result<Stream> {
+        if active.is_bucket() {
+            return within(2 * CONNECT, self.connect_to_bucket(route)).await;
+        }
         let member = Via::of(active);
         let app = member.as_ref().map_or(route, |Via(member)| member);
         let is_primary = member.is_some() && !is_port_name(route);
@@ -374,6 +403,12 @@ impl Reach {
         };
         within(2 * CONNECT, connecting).await
     }
+}
+
+fn connect_locally(serve: &Serve) -> Stream {
+    let (client, server) = tokio::io::duplex(PIPE_BYTES);
+    tokio::spawn(serve(Box::new(server)));
+    Box::new(client)
 }
 
 async fn within<T>(time: Duration, connecting: impl Future<Output = io::Result<T>>) -> io::Result<T> {

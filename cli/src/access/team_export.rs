@@ -232,6 +232,11 @@ async fn save_data(session: &mut Session<'_>, app: &str, directory: &Path) -> Re
 
 /// A dump requires the server, so that runs meanwhile.
 async fn save_addon(session: &mut Session<'_>, addon: &Addon, path: &Path) -> Result {
+    if addon.bucket.is_some() {
+        return addons::save_dump(session, &addons::Target::of(addon), path)
+            .await
+            .map(drop);
+    }
     for app in service_apps(addon) {
         session.client.app_stop(app, None).await?;
         wait_until_stopped(session, app).await?;

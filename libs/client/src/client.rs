@@ -11,6 +11,7 @@
 //! these alone, and never over a network in plain text.
 
 pub use crate::methods::backups::Download;
+pub use crate::methods::buckets::BucketExport;
 pub use crate::methods::commands::{Command, CommandInput, CommandOutput, Which as WhichInstance};
 pub use crate::methods::files::{Download as FileDownload, Progress};
 pub use crate::methods::history::{JournalFilter, JournalRange, Topic};

@@ -126,6 +126,11 @@ declare! {
     ADDON_SWITCH_OVER = POST "/v1/apps/{app}/addons/{addon}/switchover";
     ADDON_CONFIGURE = PUT "/v1/apps/{app}/addons/{addon}/options";
     ADDON_REMOVE = DELETE "/v1/apps/{app}/addons/{addon}";
+    BUCKET_RESTORE = POST "/v1/apps/{app}/bucket/restore";
+    BUCKET_KEY = GET "/v1/apps/{app}/bucket/key";
+    BUCKET_EXPORT = GET "/v1/apps/{app}/bucket/export";
+    BUCKET_OBJECT_CHECK = POST "/v1/apps/{app}/bucket/objects";
+    BUCKET_OBJECT_PUT = PUT "/v1/apps/{app}/bucket/objects";
 
     APP_BACKUP_GET = GET "/v1/apps/{app}/backups/{number}";
     APP_BACKUP_IMPORT = POST "/v1/apps/{app}/data/import";

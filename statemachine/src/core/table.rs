@@ -244,6 +244,14 @@ impl Range {
         Range::starting_with(from)
     }
 
+    /// Keys that have the fields of `head`, and then a text that begins with `prefix`.
+    pub(crate) fn prefix_within<K: Key>(head: &K, prefix: &[u8]) -> Self {
+        let mut from = Vec::new();
+        head.encode(&mut from);
+        encode_bytes_prefix(prefix, &mut from);
+        Range::starting_with(from)
+    }
+
     fn starting_with(from: Vec<u8>) -> Self {
         let to = after_prefix(&from);
         Range {

@@ -10,6 +10,7 @@
 pub mod addons;
 pub mod agents;
 pub mod apps;
+pub mod buckets;
 pub mod builds;
 pub mod changes;
 pub mod data;

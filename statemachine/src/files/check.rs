@@ -21,6 +21,9 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
         *references.entry(digest).or_insert(0) += 1;
         Ok(ControlFlow::Continue(()))
     })?;
+    crate::deployments::buckets::referenced_content(view, |digest| {
+        *references.entry(digest).or_insert(0) += 1;
+    })?;
     let mut found = Total::default();
     CONTENT.scan(view, &Range::all(), Order::Ascending, |digest, content| {
         let counted: u64 = references.remove(&digest).unwrap_or_default();

@@ -34,7 +34,7 @@ pub enum Event {
 }
 
 /// Increments the reference count of content.
-fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<(), Fault> {
+pub(super) fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<(), Fault> {
     let references = match CONTENT.get(txn, &digest)? {
         Some(content) => content.references,
         None => {
@@ -55,7 +55,7 @@ fn refer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest, size: u64) -> Result<
 }
 
 /// Decrements the reference count; content without references is removed.
-fn unrefer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest) -> Result<(), Fault> {
+pub(super) fn unrefer(txn: &mut Txn<'_>, ctx: &Context, digest: Digest) -> Result<(), Fault> {
     let Content { size, references } = CONTENT.expect(txn, &digest)?;
     if references > 1 {
         let references = references - 1;

@@ -1,8 +1,8 @@
 //! Files of any size, by names that are paths: `boot/vmlinuz`.
 //!
 //! The log has no file bytes. **Content** is known by its digest and its size, and is stored as a plain file on every
-//! member. References keep content: the names of files, and **holders**, by which other areas keep content that needs
-//! no name.
+//! member. References keep content: the names of files, **holders**, by which other areas keep content that needs
+//! no name, and the objects of [buckets](crate::deployments::buckets).
 //!
 //! Before proposing a reference, the caller ensures that a majority of the members has the content. Later, the content may
 //! move to a [`bucket`].
@@ -14,6 +14,7 @@ mod digest;
 mod event;
 mod query;
 mod types;
+pub mod unlogged;
 
 pub(crate) use check::check;
 pub use command::{Command, Refusal, check_name, check_put, decide};

@@ -28,7 +28,7 @@ pub struct File {
 pub struct Content {
     /// In bytes.
     pub size: u64,
-    /// How many names and holders refer to it.
+    /// How many names, holders and objects refer to it.
     pub references: u64,
 }
 
@@ -51,4 +51,12 @@ pub(super) const HOLDS: Table<Hold, ()> = Table::new(keys::FILE_HOLDS, "holds");
 pub(super) const TOTAL: Table<(), Total> = Table::new(keys::FILES_TOTAL, "files total");
 
 /// This area's tables.
-pub(crate) const TABLES: Tables = &[&FILES, &CONTENT, &HOLDS, &TOTAL, &super::bucket::OBJECTS];
+pub(crate) const TABLES: Tables = &[
+    &FILES,
+    &CONTENT,
+    &HOLDS,
+    &TOTAL,
+    &super::bucket::OBJECTS,
+    &super::unlogged::ARRIVALS,
+    &super::unlogged::ARRIVED,
+];

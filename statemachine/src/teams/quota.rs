@@ -9,7 +9,7 @@ use super::types::*;
 use crate::Event as Logged;
 use crate::core::{Fault, Stop, View};
 use crate::deployments::apps::{self, Name, Spec};
-use crate::deployments::{addons, instances, releases};
+use crate::deployments::{addons, buckets, instances, releases};
 use crate::{files, follow_up, secrets, settings};
 use std::collections::BTreeSet;
 
@@ -82,7 +82,7 @@ impl Usage {
     }
 }
 
-/// The usage of a team that owns these objects. Stopped apps count, and identical content counts once.
+/// The usage of a team that owns these objects. Stopped apps count, and identical content counts once, except in buckets.
 pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
     let limits = settings::values_in_force(view, "apps.memory_max_mib")?;
     let memory_max_mib = limits.iter().filter_map(|json| json.parse().ok()).max();
@@ -95,6 +95,9 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
         let Some(mut row) = apps::get(view, &app)?.filter(|row| !row.deleting) else {
             continue;
         };
+        if buckets::exists(view, &app)? {
+            continue;
+        }
         if let Some((_, release)) = releases::newest(view, &app)? {
             row.spec.lineage.findings.procfile = release.spec.lineage.findings.procfile;
         }
@@ -109,10 +112,11 @@ pub fn usage(view: &dyn View, objects: &[Object]) -> Result<Usage, Fault> {
 }
 
 fn stored_bytes(view: &dyn View, objects: &[Object]) -> Result<u64, Fault> {
-    let mut contents = BTreeSet::new();
+    let (mut contents, mut bytes) = (BTreeSet::new(), 0);
     for Object { kind, name } in objects {
         match kind {
             Owned::App => {
+                bytes += buckets::stored_bytes(view, &Name(name.clone()))?;
                 for holder in holders_of(view, &Name(name.clone()))? {
                     contents.extend(files::held(view, &holder)?);
                 }
@@ -121,7 +125,6 @@ fn stored_bytes(view: &dyn View, objects: &[Object]) -> Result<u64, Fault> {
             Owned::Secret => {}
         }
     }
-    let mut bytes = 0;
     for digest in contents {
         bytes += files::content(view, &digest)?.map_or(0, |content| content.size);
     }

@@ -20,7 +20,7 @@ use std::{env, fs};
 use variants::Names;
 
 /// The cases that no script can show, each with its reason.
-const NOT_SHOWN: [&str; 11] = [
+const NOT_SHOWN: [&str; 13] = [
     // The API answers it, before anything is proposed.
     "Access.OnlyLocally",
     // It takes a thousand digests; `files::command` shows it.
@@ -30,7 +30,10 @@ const NOT_SHOWN: [&str; 11] = [
     // It takes 20,000 tasks; the simulation of the scheduler shows it.
     "Jobs.QueueFull",
     // These events never reach the journal; the scripts show their rows.
+    "Buckets.Changed",
     "Kv.Unlogged",
+    // It takes a thousand uploads.
+    "Buckets.TooManyUploads",
     // It takes a million leases.
     "Leases.Full",
     // They take more data than a script should have; the areas have unit tests for them.

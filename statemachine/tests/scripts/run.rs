@@ -238,7 +238,7 @@ impl Stage {
             let changes = txn.into_changes();
             folded.write(changes);
         }
-        if logged_rows(&folded) != logged_rows(&self.store) {
+        if logged_rows(&folded, &self.store) != logged_rows(&self.store, &self.store) {
             let line = "VIOLATION of all: the fold of the events is not the state".to_owned();
             self.show(&line);
             self.run.violations.push(line);
@@ -296,8 +296,8 @@ fn duration_ms(text: &str) -> Result<u64, String> {
 }
 
 /// The rows that the event log describes.
-fn logged_rows(store: &MemoryStore) -> Rows {
-    let logged = Logged::of(store).expect("the store is sound");
+fn logged_rows(store: &MemoryStore, present: &MemoryStore) -> Rows {
+    let logged = Logged::of(present).expect("the store is sound");
     rows(store)
         .into_iter()
         .filter(|(key, _)| logged.has(key))

@@ -92,7 +92,10 @@ pub(super) fn opening_warning(app: &apps::Name, stored: &apps::Spec, spec: &apps
     let none = apps::IngressRule::default();
     // A removed host keeps its rules.
     let is_removed = |host: &str| stored.has_host(host) && !spec.has_host(host);
-    let mut rules = stored.ingress.iter().filter(|(route, _)| !is_removed(&route.host));
+    let mut rules = stored
+        .ingress
+        .iter()
+        .filter(|(route, _)| !is_removed(&route.host));
     rules.find_map(|(route, before)| {
         let after = spec.ingress.get(route).unwrap_or(&none);
         let lost = if before.limits_addresses() && after.allow_from.is_none() {

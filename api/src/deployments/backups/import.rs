@@ -26,7 +26,7 @@ struct Foreign {
 }
 
 /// Reading an app's data requires the same permission as running commands in it.
-fn may_read_data(app: &App, of: &Name) -> Result<(), Problem> {
+pub(in crate::deployments) fn may_read_data(app: &App, of: &Name) -> Result<(), Problem> {
     app.session
         .permit(&BackupCommand::Ask.on(of))
         .map_err(Denied::from)?;
@@ -159,13 +159,23 @@ pub(super) async fn recover(
     app: App,
     Path(name): Path<String>,
     call: Call,
-    Json(Recover { to, from, node }): Json<Recover>,
+    Json(Recover {
+        to,
+        from,
+        node,
+        with_bucket,
+    }): Json<Recover>,
 ) -> Answer {
     let name = Name(name);
     let source = from.map_or(name.clone(), |from| app.stored_app_or_addon(&from));
     let target = plan::recovery_target(to);
+    may_read_data(&app, &source)?;
+    let of_bucket = if with_bucket {
+        Some(crate::deployments::buckets::restore_after(&app, &name, &source, target).await?)
+    } else {
+        None
+    };
     if source != name {
-        may_read_data(&app, &source)?;
         let planned = app.read(Fresh::default(), |view| {
             if data::can_recover_into(view, &source, &name)? {
                 data::plan_replay(view, &source, target)
@@ -181,11 +191,9 @@ pub(super) async fn recover(
         }
     }
     let node = node.map(NodeId);
-    plan::begin(
-        &app,
-        call,
-        &name,
-        DirectoryCommand::Recover { source, target, node }.on(&name),
-    )
-    .await
+    let mut command = DirectoryCommand::Recover { source, target, node }.on(&name);
+    if let Some(of_bucket) = of_bucket {
+        command = Command::Batch(vec![command, of_bucket]);
+    }
+    plan::begin(&app, call, &name, command).await
 }

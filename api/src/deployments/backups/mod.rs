@@ -3,6 +3,8 @@
 mod download;
 mod import;
 
+pub(super) use import::may_read_data;
+
 use super::data::copies::Servers;
 use super::data::plan;
 use super::{missing, number};

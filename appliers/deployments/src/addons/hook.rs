@@ -3,6 +3,7 @@
 use crate::config::Apps;
 use onward_runner_host::hooks::Hook;
 use onward_statemachine::deployments::apps::is_variable_name;
+use onward_statemachine::deployments::buckets;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::PathBuf;
@@ -120,6 +121,7 @@ impl AddonHook {
             ));
         }
         let mut kinds = BTreeSet::from(BUILT_IN.map(|hook| hook.kind.to_owned()));
+        kinds.insert(buckets::KIND.to_owned());
         let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
         kinds.extend(entries.filter_map(|entry| entry.file_name().into_string().ok()));
         Err(format!(

@@ -4,6 +4,7 @@
 //! server runs its `ensure`, and deletes its data in the end. If that node is an agent, the leader does so remotely.
 
 mod archive;
+mod bucket;
 mod health;
 mod hook;
 mod host;

@@ -258,6 +258,9 @@ impl Operation<'_> {
                 app: app.clone(),
                 access: None,
             })],
+            (Action::Assign, _) if self.is_new_bucket() => self.assign_bucket()?,
+            (Action::DeclareBucket, Some(service)) => vec![super::bucket::declare(service)],
+            (Action::EnsureBucket, Some(service)) => self.ensure_bucket(service)?,
             (Action::Assign, _) => self.assign().await?,
             (Action::Forget, None) => vec![self.report(Report::Removed)],
             (Action::Forget | Action::MoveToTrash, Some(service)) => {

@@ -11,7 +11,7 @@ use onward_statemachine::deployments::apps::{self, Name};
 use onward_statemachine::deployments::changes::{Cursor, PerApp};
 use onward_statemachine::deployments::data::{self, Data};
 use onward_statemachine::deployments::instances::{self, Active};
-use onward_statemachine::deployments::trash;
+use onward_statemachine::deployments::{buckets, trash};
 use onward_statemachine::{Fault, Millis, NodeId, Revision, View, recovery, secrets};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,6 +40,7 @@ struct Entry {
     /// `None` once the app is deleted.
     owner: Option<Owner>,
     has_password: bool,
+    is_bucket: bool,
     service_app: Option<ServiceApp>,
     data: Option<Data>,
     /// The request for a load that is due.
@@ -205,6 +206,7 @@ impl Entry {
             is_trashed: row.is_removing()
                 && trash::filling(view, &trash::Subject::Addon(id.clone()))?.is_some(),
             lapsed_share: addons::lapsed_share(view, &id)?,
+            is_bucket: buckets::of_addon(view, &row)?.is_some(),
             id,
             row,
             owner,
@@ -305,6 +307,8 @@ pub(super) enum Action {
     /// Replace a password that was lost in a restore without the recovery key.
     ResetPassword,
     DeployService,
+    DeclareBucket,
+    EnsureBucket,
     ReportFailure(String),
     ReportServerDown(String),
     /// Run `ensure`, with the instance that became active at this revision. An external server needs none at first.
@@ -499,6 +503,12 @@ fn leader_action(entry: &Entry, now: Millis) -> Option<Action> {
     if !entry.has_password {
         return Some(Action::ResetPassword);
     }
+    if entry.is_bucket {
+        return match entry.service_app {
+            None => Some(Action::DeclareBucket),
+            Some(_) => (row.state == State::Creating).then_some(Action::EnsureBucket),
+        };
+    }
     // The service app may be unable to start as a member, and so to run `ensure`.
     if let Some(group) = &entry.group
         && entry.service_app.as_ref().is_none_or(|app| app.active.is_none())
@@ -574,6 +584,7 @@ mod tests {
             },
             owner: None,
             has_password: true,
+            is_bucket: false,
             service_app: Some(ServiceApp {
                 is_deployed: true,
                 ..ServiceApp::default()

@@ -11,6 +11,7 @@ mod tests;
 use crate::addons::Sources;
 use crate::snapshot::Snapshots;
 use crate::{ACTOR, PROPOSE_DEADLINE};
+use onward_node::buckets::{PUBLIC_ENDPOINT, public_endpoint};
 use onward_node::{
     BoxFuture, CallError, Files, Freshness, NodeContext, Proposal, Proposer, ReadError, Reader, Secrets,
     Unsealed,
@@ -19,13 +20,16 @@ use onward_runner::{Assignment, BackupQuota, Call, InstanceRecord, Link, Receipt
 use onward_runner_drivers::InstanceId;
 use onward_servers_ingress::POLL_INTERVAL;
 use onward_statemachine::deployments::apps::Name;
-use onward_statemachine::deployments::{builds, data, releases};
+use onward_statemachine::deployments::{addons, buckets, builds, data, releases};
 use onward_statemachine::files::Digest;
 use onward_statemachine::{
     Actor, Command, Fault, Millis, NodeId, Outcome, Reply, Revision, View, system, teams,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
+
+/// This server's ingress, once it exists.
+pub(crate) type LocalApps = Arc<std::sync::OnceLock<std::sync::Weak<dyn onward_node::Apps>>>;
 
 pub(crate) struct ReplicaLink {
     /// The runner's node.
@@ -36,6 +40,7 @@ pub(crate) struct ReplicaLink {
     snapshots: Arc<Snapshots>,
     batches: batches::Reports,
     files: Arc<dyn Files>,
+    local_apps: LocalApps,
     latest: Mutex<Arc<Assignment>>,
 }
 
@@ -56,7 +61,25 @@ impl ReplicaLink {
             snapshots,
             batches,
             files,
+            local_apps: LocalApps::default(),
         }
+    }
+
+    pub(crate) fn with_local_apps(self, local_apps: LocalApps) -> Self {
+        ReplicaLink { local_apps, ..self }
+    }
+
+    /// Where browsers reach the bucket that an app uses.
+    fn bucket_endpoint(&self, app: &Name) -> Option<String> {
+        let node = self.local_apps.get()?.upgrade()?;
+        self.reader.read(|view| {
+            for (_, addon, _) in addons::used_by(view, app)? {
+                if let Some(bucket) = buckets::of_addon(view, &addon)? {
+                    return public_endpoint(&*node, view, &bucket, self.proposer.now());
+                }
+            }
+            Ok(None)
+        })
     }
 
     /// The assignment, and the revision of the replica at which it is still current.
@@ -234,7 +257,12 @@ impl Link for ReplicaLink {
             } else {
                 self.unseal(names, reader).await?
             };
-            sources.variables(&secrets, host.as_deref())
+            let mut variables = sources.variables(&secrets, host.as_deref())?;
+            variables.extend(
+                self.bucket_endpoint(&app)
+                    .map(|url| (PUBLIC_ENDPOINT.to_owned(), url)),
+            );
+            Ok(variables)
         })
     }
 

@@ -3,7 +3,7 @@
 //! The leader renews it, or else the nodes of both standbys together. A grantor lets no other member serve until its last grant
 //! has expired. A standby can therefore take over long before Patroni has stopped a primary that is cut off.
 
-use super::connect_to_leader;
+use super::connect_to_first;
 use crate::routes::{Routes, Routing};
 use onward_node::{BoxFuture, Members, Stream};
 use onward_statemachine::NodeId;
@@ -284,7 +284,7 @@ impl Leases {
                     (Some(stream), _) => stream,
                     (None, Grantor::Standby(node)) => self.members.connect(node, STANDBY_SERVICE).await?,
                     (None, Grantor::Leader) => {
-                        connect_to_leader(&self.members, routes.servers(), LEADER_SERVICE).await?
+                        connect_to_first(&self.members, routes.servers(), LEADER_SERVICE).await?
                     }
                 };
                 let is_granted = request.send(&mut stream).await?;

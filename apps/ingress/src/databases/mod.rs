@@ -31,8 +31,8 @@ pub(crate) fn patroni(endpoint: &Endpoint) -> (&str, u16) {
     }
 }
 
-/// Tries all servers at once, because a paused one would take a whole timeout.
-pub(crate) async fn connect_to_leader(
+/// Connects to the first server that accepts with one byte. Tries all at once, because a paused one would take a whole timeout.
+pub(crate) async fn connect_to_first(
     members: &Arc<dyn Members>,
     servers: Vec<NodeId>,
     service: &'static str,
@@ -50,7 +50,7 @@ pub(crate) async fn connect_to_leader(
             return Ok(stream);
         }
     }
-    Err(io::Error::other("no server is the leader"))
+    Err(io::Error::other("no server that has a majority is reachable"))
 }
 
 /// A connection that must end when its route no longer has its replica. A paused or cut off primary would never close it.

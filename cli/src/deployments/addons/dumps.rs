@@ -1,6 +1,6 @@
 //! `onward addon export`, `import` and `copy`: dumps through the add-on's hook.
 
-use super::{Target, hook, lifecycle};
+use super::{Target, bucket, hook, lifecycle};
 use crate::deployments::declare::is_too_old;
 use crate::deployments::reason::with_quoted;
 use crate::deployments::{backup_files, backups, exec, operation, replica};
@@ -39,8 +39,11 @@ pub struct Export {
 pub struct Import {
     #[command(flatten)]
     target: Target,
-    /// The dump to import; `-` reads all of standard input before importing
+    /// The dump to import, or for a bucket a directory or a tar archive; `-` reads all of standard input before importing
     file: PathBuf,
+    /// Put this before the key of each file that is uploaded to a bucket, such as media/
+    #[arg(long)]
+    prefix: Option<String>,
     #[command(flatten)]
     options: ReplaceOptions,
 }
@@ -119,12 +122,18 @@ pub(super) async fn import(
     Import {
         target,
         file,
+        prefix,
         options,
     }: Import,
 ) -> Result {
     let name = crate::documents::name(&file);
     let invalid = |reason: &str| Failure::usage(format!("cannot import {name}: {reason}"));
-    target.get(&session.client).await?;
+    if target.get(&session.client).await?.bucket.is_some() {
+        return import_files(session, &target, &file, &prefix.unwrap_or_default(), options.yes).await;
+    }
+    if prefix.is_some() {
+        return Err(Failure::usage("`--prefix` applies only to a bucket"));
+    }
     let source = if file == Path::new("-") {
         put::input()?.reopen()
     } else {
@@ -152,6 +161,39 @@ pub(super) async fn import(
     report(session, &target, bytes, &format!("imported {name} into {target}"))
 }
 
+async fn import_files(
+    session: &mut Session<'_>,
+    target: &Target,
+    source: &Path,
+    prefix: &str,
+    yes: bool,
+) -> Result {
+    if prefix.starts_with('/') || !(prefix.is_empty() || prefix.ends_with('/')) {
+        return Err(Failure::usage(
+            "a prefix must end with a slash and not begin with one, as in `media/`",
+        ));
+    }
+    let name = crate::documents::name(source);
+    if target
+        .get(&session.client)
+        .await?
+        .bucket
+        .is_some_and(|it| it.objects > 0)
+    {
+        let what = format!("upload {name} to {target}, replacing the objects that have the same keys");
+        session.output.confirm(&what, yes)?;
+    }
+    let input = (source == Path::new("-")).then(put::input).transpose()?;
+    let source = input.as_ref().map_or(source, |it| it.path());
+    let imported = bucket::import(session, target, source, prefix, true).await?;
+    session.output.done(&imported, |it| {
+        format!(
+            "imported {name} into {target} ({} uploaded, {} unchanged)",
+            it.uploaded, it.unchanged
+        )
+    })
+}
+
 /// Adds an add-on unless it exists, and imports a dump unless it has had an import. Returns whether it did.
 pub(crate) async fn create_from_dump(
     session: &mut Session<'_>,
@@ -165,7 +207,10 @@ pub(crate) async fn create_from_dump(
         kind: kind.to_owned(),
     };
     let existing = target.find(&session.client).await?;
-    if let Some(service) = existing.as_ref().and_then(|it| it.value.service_app.as_ref())
+    if let Some(service) = existing
+        .as_ref()
+        .filter(|it| it.value.bucket.is_none())
+        .and_then(|it| it.value.service_app.as_ref())
         && session
             .client
             .app_backups(service)
@@ -175,6 +220,11 @@ pub(crate) async fn create_from_dump(
         return Ok(false);
     }
     lifecycle::create_quietly(session, &target, options).await?;
+    if target.is_bucket(session).await? {
+        return bucket::import(session, &target, dump, "", false)
+            .await
+            .map(|_| true);
+    }
     let source =
         File::open(dump).map_err(|error| Failure::Refused(format!("{}: {error}", dump.display())))?;
     let options = ReplaceOptions {
@@ -201,7 +251,9 @@ pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Resu
         kind: kind.clone(),
     });
     from.get(&session.client).await?;
-    to.get(&session.client).await?;
+    if to.get(&session.client).await?.bucket.is_some() {
+        return bucket::restore(session, &from, &to, None, options.yes).await;
+    }
     let what = format!("replace all data in {to} with the data of app {}", from.app);
     session.output.confirm(&what, options.yes)?;
     // The destination is changed only once the dump is known to be complete.
@@ -216,6 +268,9 @@ pub(super) async fn copy(session: &mut Session<'_>, arguments: CopyData) -> Resu
 
 /// Writes a dump to a file or to standard output, and returns its size.
 async fn dump(session: &mut Session<'_>, target: &Target, mut file: Option<&mut File>) -> Result<u64> {
+    if target.is_bucket(session).await? {
+        return bucket::export(session, target, file).await;
+    }
     let service = target.running_primary(session).await?;
     session.output.message(&format!("exporting {target}"));
     let which = WhichInstance::default();

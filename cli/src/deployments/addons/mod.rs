@@ -1,6 +1,7 @@
 //! `onward addon`: the databases and other services of apps.
 
 mod activity;
+mod bucket;
 mod copies;
 mod dumps;
 mod lifecycle;
@@ -49,6 +50,7 @@ commands! {
             "addon add shop postgres --locale en_US.UTF-8 --extension vector",
             "addon add shop postgres --replicas 3",
             "addon add shop redis --no-deploy",
+            "addon add shop s3 --public media/",
         ])]
         Add(lifecycle::Add) => lifecycle::add,
         /// Change the options of an add-on, which restarts a managed server
@@ -83,14 +85,20 @@ commands! {
             "addon shell shop postgres -- -c 'SELECT count(*) FROM orders'",
         ])]
         Shell(Shell) => shell,
+        /// Print the variables with which an S3 client outside the cluster uses a bucket
+        #[command(after_help = examples!["addon keys shop s3"])]
+        Keys(Target) => bucket::keys,
         /// List a database's connections and their queries, slowest first
         #[command(after_help = examples!["addon activity shop postgres"])]
         Activity(Target) => activity::activity,
         /// Write a dump of an add-on's data to a file or standard output
-        #[command(after_help = examples!["addon export shop postgres shop.dump"])]
+        #[command(after_help = examples!["addon export shop postgres shop.dump", "addon export shop s3 bucket.tar"])]
         Export(dumps::Export) => dumps::export,
-        /// Replace an add-on's data with a dump
-        #[command(after_help = examples!["addon import shop postgres shop.dump"])]
+        /// Replace a database's data with a dump, or upload files to a bucket
+        #[command(after_help = examples![
+            "addon import shop postgres shop.dump",
+            "addon import shop s3 ./media --prefix media/",
+        ])]
         Import(dumps::Import) => dumps::import,
         /// Replace the data of one app's add-on with another app's data
         #[command(after_help = examples!["addon copy shop shop-stage postgres"])]
@@ -111,7 +119,7 @@ commands! {
         /// Test a backup by restoring it into a scratch server
         #[command(after_help = examples!["addon verify shop postgres", "addon verify shop postgres 12"])]
         Verify(Verify) => verify,
-        /// Restore an add-on's data from a backup or a copy, or recover PostgreSQL to a point in time
+        /// Restore an add-on's data from a backup or a copy, or return PostgreSQL or a bucket to a point in time
         #[command(after_help = examples![
             "addon restore shop postgres",
             "addon restore shop postgres 12 --node 3",
@@ -119,6 +127,8 @@ commands! {
             "addon restore shop postgres --to 2026-01-31T14:30:00Z --into shop-stage",
             "addon restore shop postgres --copy 3f9c21d7 --into rescue",
             "addon restore shop postgres --undo",
+            "addon restore shop s3 --to 15m",
+            "addon restore shop postgres,s3 --to 14:30",
         ])]
         Restore(restore::Restore) => restore::restore,
         /// Move PostgreSQL to another major version
@@ -171,7 +181,7 @@ commands! {
 pub struct Target {
     /// The name of the app
     app: String,
-    /// The type of add-on, such as postgres, mariadb, redis or mongodb
+    /// The type of add-on, such as postgres, mariadb, redis, mongodb or s3
     kind: String,
 }
 
@@ -254,6 +264,7 @@ impl Target {
     /// A name of the app that runs the add-on's server and holds its backups.
     async fn service_app(&self, client: &Client) -> Result<String> {
         let addon = self.get(client).await?;
+        bucket::refuse(&addon)?;
         addon.name.or(addon.service_app).ok_or_else(|| {
             Failure::Refused(if addon.state == AddonState::Ready {
                 format!("{self} does not support this command: Onward runs no server or client for it")
@@ -287,6 +298,7 @@ impl Target {
         let mut is_announced = false;
         loop {
             let addon = self.get(&session.client).await?;
+            bucket::refuse(&addon)?;
             refuse_if_stuck(self, &addon)?;
             if addon.acting_member.is_some() {
                 return self.service_app(&session.client).await;

@@ -26,7 +26,10 @@ pub(super) struct OptionFlags {
     /// A server setting, such as max_connections=200 or maxmemory-policy=allkeys-lru; repeatable
     #[arg(long = "setting", value_name = "NAME=VALUE", value_parser = pair)]
     settings: Vec<(String, String)>,
-    /// How far back PostgreSQL can be recovered to any time; 0 turns that off [default for a new add-on: 7d]
+    /// Let anybody read the objects of a bucket below this prefix, such as media/, or / for all; several replace the previous list
+    #[arg(long, value_name = "PREFIX", value_delimiter = ',')]
+    public: Vec<String>,
+    /// How far back PostgreSQL or a bucket can be recovered to any time; 0 turns that off [default for a new add-on: 7d]
     #[arg(long, value_name = "TIME", value_parser = days::<u32>, help_heading = MORE)]
     recovery_days: Option<u32>,
     /// The maximum size of PostgreSQL's archived WAL, such as 20G [default: a tenth of the smallest server disk]
@@ -35,7 +38,7 @@ pub(super) struct OptionFlags {
     /// 3 runs PostgreSQL on three nodes with automatic failover; 1 returns to a single server
     #[arg(long, value_name = "COUNT")]
     replicas: Option<u32>,
-    /// Reset a setting or `memory`, or stop creating an extension; repeatable
+    /// Reset a setting, `memory` or `public`, or stop creating an extension; repeatable
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
 }
@@ -57,6 +60,11 @@ impl OptionFlags {
             }
         }
         options.settings.extend(self.settings);
+        if !self.public.is_empty() {
+            options
+                .settings
+                .insert("public".to_owned(), self.public.join(","));
+        }
         options.version = self.server_version.or(options.version);
         options.image = self.image.or(options.image);
         options.locale = self.locale.or(options.locale);

@@ -1,6 +1,6 @@
 //! `onward addon restore`.
 
-use super::{POLL_INTERVAL, START_TIMEOUT, Target, copies, lifecycle};
+use super::{POLL_INTERVAL, START_TIMEOUT, Target, bucket, copies, lifecycle};
 use crate::deployments::declare::has_code;
 use crate::deployments::{backups, create, plan, replica};
 use crate::shell::{Failure, Result, Session, exact, moment, printable};
@@ -22,7 +22,7 @@ pub struct Restore {
     target: Target,
     #[command(flatten)]
     options: backups::RestoreOptions,
-    /// Recover PostgreSQL to this time: 15m (ago), 14:30, 2026-01-31T14:30:00Z, or `latest` for the last archived write
+    /// Return PostgreSQL or a bucket to this time: 15m (ago), 14:30, 2026-01-31T14:30:00Z, or `latest` for the last archived write
     #[arg(long, value_name = "TIME", value_parser = point, group = "origin", conflicts_with_all = ["backup", "undo"])]
     to: Option<Point>,
     /// Restore this copy of a PostgreSQL database, from `onward addon copies`; the copy itself is kept
@@ -66,7 +66,63 @@ pub(crate) async fn restore_backup(
     .await
 }
 
-pub(super) async fn restore(
+/// The kind may be that of a database together with `s3`, separated by a comma.
+pub(super) async fn restore(session: &mut Session<'_>, mut arguments: Restore) -> Result {
+    let Restore {
+        target,
+        options,
+        to,
+        copy,
+        into,
+    } = &mut arguments;
+    if into.as_ref() == Some(&target.app) {
+        return Err(Failure::Refused(format!(
+            "`--into` needs another app; to replace the data in {target}, omit it"
+        )));
+    }
+    let database = match target.kind.split_once(',') {
+        Some((database, bucket::KIND) | (bucket::KIND, database)) => Some(database.to_owned()),
+        Some(_) => {
+            return Err(Failure::usage(
+                "only a database and `s3` can be restored together",
+            ));
+        }
+        None if target.is_bucket(session).await? => None,
+        None => return restore_database(session, arguments, None).await,
+    };
+    let bucket_of = |app: &String| Target {
+        app: app.clone(),
+        kind: bucket::KIND.to_owned(),
+    };
+    let (source, destination) = (
+        bucket_of(&target.app),
+        bucket_of(into.as_ref().unwrap_or(&target.app)),
+    );
+    let (time, yes) = (to.and_then(|it| it.0), options.yes);
+    let is_copy = into.is_some() && database.is_none();
+    if options.needs_directory() || copy.is_some() || !(options.undo || time.is_some() || is_copy) {
+        return Err(Failure::usage(
+            "a bucket is restored with `--to TIME`, optionally `--into` another app, or with `--undo`",
+        ));
+    }
+    match (database, time) {
+        (None, _) if options.undo => bucket::undo(session, &source, yes).await,
+        (None, _) => bucket::restore(session, &source, &destination, time, yes).await,
+        (Some(kind), Some(time)) => {
+            bucket::check_time(session, &source, time).await?;
+            target.kind = kind;
+            restore_database(session, arguments, Some((source, destination))).await
+        }
+        (Some(kind), None) => {
+            target.kind = kind;
+            restore_database(session, arguments, None).await?;
+            bucket::undo(session, &source, yes).await
+        }
+    }
+}
+
+/// `buckets` are the source and the destination of a bucket that is to return to the same time.
+async fn restore_database(
     session: &mut Session<'_>,
     Restore {
         target,
@@ -75,12 +131,8 @@ pub(super) async fn restore(
         copy,
         into,
     }: Restore,
+    buckets: Option<(Target, Target)>,
 ) -> Result {
-    if into.as_ref() == Some(&target.app) {
-        return Err(Failure::Refused(format!(
-            "`--into` needs another app; to replace the data in {target}, omit it"
-        )));
-    }
     let source = target.service_app(&session.client).await?;
     let is_other = into.is_some();
     if let Some(prefix) = copy {
@@ -125,8 +177,16 @@ pub(super) async fn restore(
     let time = exact(to.unwrap_or(last.until));
     let what = format!("the data of app {} as of {time}", target.app);
     let (destination, service) = prepare(session, &target, into, &what, options.yes).await?;
+    if let Some((source, destination)) = &buckets
+        && !bucket::create_like(session, source, destination).await?
+    {
+        session
+            .output
+            .confirm(&format!("also replace all objects in {destination}"), options.yes)?;
+    }
     let mut recover = Recover::default();
     (recover.to, recover.from, recover.node) = (to, Some(source), options.node(session).await?);
+    recover.with_bucket = buckets.is_some();
     match begin(session, &service, DataRequest::Recover(&recover), is_other).await? {
         Err(error) if has_code(&error, &["app_data_not_recoverable"]) => Err(Failure::Refused(format!(
             "cannot recover {target} to {}; specify a time {}",
@@ -134,7 +194,12 @@ pub(super) async fn restore(
             Vec::from_iter(periods.iter().map(backups::describe_period)).join(", or ")
         ))),
         requested => {
-            backups::arrive(session, &service, &requested?).await?;
+            let requested = requested?;
+            backups::arrive(session, &service, &requested).await?;
+            if let Some((_, bucket)) = &buckets {
+                let (_, message) = bucket::wait(session, bucket, requested.revision).await?;
+                session.output.message(&message);
+            }
             report_version(session, &target, version).await;
             wait_for_standbys(session, &destination).await
         }

@@ -49,6 +49,11 @@ pub struct RestoreOptions {
 }
 
 impl RestoreOptions {
+    /// Whether an option is set that applies only to data directories.
+    pub(in crate::deployments) fn needs_directory(&self) -> bool {
+        self.backup.is_some() || self.node.is_some() || self.dry_run
+    }
+
     pub(in crate::deployments) async fn node(&self, session: &Session<'_>) -> Result<Option<u64>> {
         node::resolve_optional(session, self.node.as_deref()).await
     }

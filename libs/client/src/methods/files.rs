@@ -48,7 +48,7 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> Error {
 }
 
 /// Reads a file to the end for its digest and size.
-async fn look(path: &Path, progress: &Arc<Progress>) -> Result<(Digest, u64), Error> {
+pub(crate) async fn look(path: &Path, progress: &Arc<Progress>) -> Result<(Digest, u64), Error> {
     let (file, progress) = (path.to_owned(), Arc::clone(progress));
     let look = move || -> io::Result<(Digest, u64)> {
         let mut file = std::fs::File::open(file)?;

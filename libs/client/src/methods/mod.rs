@@ -9,6 +9,7 @@ mod apps;
 mod assets;
 pub(crate) mod backups;
 mod boots;
+pub(crate) mod buckets;
 mod builds;
 mod catalog;
 mod certificates;

@@ -74,7 +74,10 @@ pub struct Addon {
     /// The member that runs the add-on's hook while the node of its service app is down.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub acting_member: Option<String>,
-    /// The disk space that a managed server uses. Requires `usage`.
+    /// Present if the add-on is a bucket.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bucket: Option<super::buckets::Bucket>,
+    /// The size of a bucket, or the disk space that a managed server uses. The latter requires `usage`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub size_bytes: Option<u64>,
 }

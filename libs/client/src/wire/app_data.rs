@@ -111,6 +111,9 @@ pub struct Recover {
     pub from: Option<String>,
     /// The ID of the node to restore to. Default: the node that stores the data, or any node if that node is lost.
     pub node: Option<u64>,
+    /// Also return the app's bucket to the time `to`, if the recovery succeeds. The bucket accepts no writes until then.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub with_bucket: bool,
 }
 
 /// A backup of an app's data.

@@ -2,11 +2,11 @@
 
 use super::{
     Batch, Entry, JournalPage, Nothing, Page, Problem, Results, Stamped, access, addons, alarms, app_data,
-    app_figures, app_history, assets, backup, boots, catalog, certificates, cluster, credentials, disk_keys,
-    files, history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains, manifest,
-    members, netboot, netbox, networks, nodes, objects, offload, operations, pools, power, progress,
-    provisioning, pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby, storages,
-    summary, system, teams, timeline, trash, upgrades, zones,
+    app_figures, app_history, assets, backup, boots, buckets, catalog, certificates, cluster, credentials,
+    disk_keys, files, history, inventory, ipam, jobs, kubernetes, kv, kv_leases, latest, leases, log_drains,
+    manifest, members, netboot, netbox, networks, nodes, objects, offload, operations, pools, power,
+    progress, provisioning, pushes, reboots, recovery, rollouts, search, secrets, settings, sso, standby,
+    storages, summary, system, teams, timeline, trash, upgrades, zones,
 };
 use crate::decode::{Decode, decoders};
 use serde::Deserialize;
@@ -107,6 +107,8 @@ stamped_decoders! {
     credentials::CredentialRotation,
     credentials::Credentials,
     addons::Addons,
+    buckets::BucketKey,
+    buckets::PresentObject,
     addons::DatabaseCopies,
     app_data::Backups,
     app_data::Copies,
@@ -239,6 +241,8 @@ decoders! {
     credentials::TokenOwner,
     access::Ticket,
     addons::AddonOptions,
+    buckets::NewObject,
+    buckets::RestoreBucket,
     addons::Promote,
     addons::ShareAddon,
     addons::RestoreCopy,

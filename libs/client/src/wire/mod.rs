@@ -16,6 +16,7 @@ pub mod assets;
 pub mod backup;
 mod batch;
 pub mod boots;
+pub mod buckets;
 pub mod catalog;
 pub mod certificates;
 pub mod cluster;

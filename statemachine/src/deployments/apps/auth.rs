@@ -4,7 +4,7 @@ use super::container::refuse;
 use super::validate::check_route;
 use super::{Name, Protocol, ROUTES_MAX, Refusal, Route, Spec};
 use crate::core::{Fault, Range, Table, Txn, View};
-use crate::deployments::{addons, data};
+use crate::deployments::{addons, buckets, data};
 use crate::keys;
 use crate::log::system;
 use serde::{Deserialize, Serialize};
@@ -47,7 +47,9 @@ pub fn is_attribute(text: &str) -> bool {
 }
 
 pub(super) fn has_data(view: &dyn View, app: &Name, spec: &Spec) -> Result<bool, Fault> {
-    Ok(data::get(view, spec.data_owner(app))?.is_some() || !addons::of_app(view, app)?.is_empty())
+    Ok(data::get(view, spec.data_owner(app))?.is_some()
+        || !addons::of_app(view, app)?.is_empty()
+        || buckets::exists(view, app)?)
 }
 
 /// Retains the rules of an app that is being deleted, if its data remains. Even an empty row keeps previews from that data.

@@ -1,6 +1,8 @@
 use super::auth;
 use super::types::*;
 use crate::core::{Context, Fault, Generation, Txn};
+use crate::deployments::buckets;
+use crate::deployments::instances::private;
 use crate::deployments::references::{self, of_declaration};
 use serde::{Deserialize, Serialize};
 
@@ -57,6 +59,9 @@ pub(crate) fn evolve(txn: &mut Txn<'_>, ctx: &Context, event: &Event) -> Result<
             let before = APPS.get(txn, name)?;
             update_references(txn, before.as_ref(), None)?;
             crate::operations::forget(txn, name)?;
+            if buckets::exists(txn, name)? {
+                private::write(txn, name, None)?;
+            }
             if super::ingress::FORMER_HOSTS.contains(txn, name)? {
                 super::ingress::FORMER_HOSTS.delete(txn, name);
             }
@@ -71,6 +76,10 @@ fn set(txn: &mut Txn<'_>, ctx: &Context, name: &Name, spec: &Spec) -> Result<(),
     if let Some(before) = &before {
         release_routes(txn, name)?;
         super::ingress::record(txn, name, &before.spec, spec)?;
+    }
+    // Other apps get their port at their first deploy.
+    if before.is_none() && buckets::exists(txn, name)? {
+        private::give(txn, name)?;
     }
     if auth::RETAINED.contains(txn, name)? && !auth::defers_rules(txn, spec)? {
         auth::RETAINED.delete(txn, name);

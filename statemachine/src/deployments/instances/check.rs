@@ -64,7 +64,9 @@ pub(crate) fn check(view: &dyn View, violations: &mut Vec<Violation>) -> Result<
     }
     let mut ports = BTreeSet::new();
     for (app, private) in super::private::PORTS.list(view, &Range::all(), usize::MAX)? {
-        if !(names.contains(&app) || crate::deployments::addons::replication::is_port_name(&app))
+        if !(names.contains(&app)
+            || crate::deployments::addons::replication::is_port_name(&app)
+            || crate::deployments::buckets::exists(view, &app)?)
             || !private
                 .own
                 .into_iter()

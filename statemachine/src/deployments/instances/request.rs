@@ -57,7 +57,9 @@ pub(super) fn record_services(
 }
 
 fn queue_deploy(view: &dyn View, name: &Name, app: &App, chosen: Chosen) -> Decision<Event, Refusal, Reply> {
-    if let Some(reason) = nowhere(view, &app.spec)? {
+    let of_bucket = crate::deployments::buckets::exists(view, name)?
+        .then(|| "it is a bucket, whose changes need no deploy".to_owned());
+    if let Some(reason) = of_bucket.or(nowhere(view, &app.spec)?) {
         let app = name.clone();
         return refuse(Refusal::NoPlace { app, reason });
     }

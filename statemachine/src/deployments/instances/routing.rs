@@ -6,9 +6,10 @@ use super::scaling::is_asleep;
 use super::types::*;
 use super::wanted::running_as;
 use crate::compat;
-use crate::core::{Fault, NodeId, View};
+use crate::core::{Fault, NodeId, Revision, View};
 use crate::deployments::agents::kubernetes;
 use crate::deployments::apps::{self, App, Auth, IngressRules, Name, Probe, Route, RouteOptions, Scale};
+use crate::deployments::{buckets, releases};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,6 +101,30 @@ pub struct Exposure {
     pub allow_from: Option<Vec<IpNet>>,
 }
 
+impl Active {
+    /// No host name or IP address looks like this.
+    const BUCKET: &str = "bucket:";
+
+    /// What the routes of a bucket list as their replica. Any server can respond for it.
+    fn bucket(since: Revision) -> Self {
+        Active {
+            process_name: Default::default(),
+            release: releases::Number(0),
+            ordinal: Ordinal(0),
+            node: NodeId(0),
+            address: Active::BUCKET.to_owned(),
+            port: 0,
+            protocol: apps::Protocol::Http,
+            routes: Vec::new(),
+            since,
+        }
+    }
+
+    pub fn is_bucket(&self) -> bool {
+        self.address == Active::BUCKET
+    }
+}
+
 pub fn availability(
     view: &dyn View,
     name: &Name,
@@ -138,6 +163,14 @@ pub fn app_routes(view: &dyn View, name: &Name, app: &App) -> Result<AppRoutes, 
         routes.exposure.publish_at = spec.publish_at;
     }
     let Some(serving) = SERVING.get(view, name)? else {
+        if buckets::exists(view, name)? && !app.deleting {
+            routes.has_address = true;
+            routes.released.clone_from(&routes.declared);
+            if app.running {
+                routes.availability = Availability::Serving;
+                routes.replicas.push(Active::bucket(app.created));
+            }
+        }
         return Ok(routes);
     };
     routes.availability = availability(view, name, app, &serving)?;

@@ -6,7 +6,7 @@ use crate::core::{Fault, View};
 use crate::deployments::addons::{self, replication};
 use crate::deployments::apps::{self, App, Name};
 use crate::deployments::data::{self, BackupEvent, DirectoryCommand};
-use crate::deployments::{instances, pushes, releases};
+use crate::deployments::{buckets, instances, pushes, releases};
 use crate::log::system;
 use crate::{Command as AnyCommand, Event as Logged, files, recovery, teams};
 
@@ -54,6 +54,24 @@ pub(crate) fn consequences(
                 subject,
                 change: Change::Restored,
             }) => collector.events.extend(restore::events(view, *id, subject)?),
+            Logged::Trash(Event::Entry {
+                id,
+                change: Change::Destroyed,
+                ..
+            }) => {
+                for part in query::parts(view, *id)? {
+                    if let Part::Addon(
+                        addons::Addon {
+                            service: Some(service),
+                            ..
+                        },
+                        _,
+                    ) = part
+                    {
+                        collector.discard_bucket(service.app)?;
+                    }
+                }
+            }
             _ => {}
         }
     }
@@ -190,6 +208,14 @@ impl Collector<'_> {
         self.add(&subject, parts)
     }
 
+    fn discard_bucket(&mut self, bucket: Name) -> Result<(), Fault> {
+        if buckets::exists(self.view, &bucket)? {
+            self.events
+                .push(Logged::Buckets(buckets::Event::Discarded { bucket }));
+        }
+        Ok(())
+    }
+
     /// A request has withdrawn a removal that a recovery had paused.
     fn withdraw_removal(&mut self, addon: &addons::Id) -> Result<(), Fault> {
         let subject = Subject::Addon(addon.clone());
@@ -213,7 +239,7 @@ impl Collector<'_> {
         }
         let subject = Subject::Addon(addon.clone());
         let Some(id) = query::filling(self.view, &subject)? else {
-            return Ok(());
+            return self.discard_bucket(service.app);
         };
         let retired = replication::get(self.view, addon)?.unwrap_or_default().retired;
         let mut parts = vec![directories(self.view, &service.app)?];

@@ -1,6 +1,7 @@
 use super::types::*;
 use crate::core::{Fault, Millis, Order, Page, Range, View, Violation};
 use crate::deployments::apps::{self, Name};
+use crate::deployments::buckets;
 use crate::deployments::data::{self, Directory};
 use crate::{files, recovery, settings};
 use std::collections::BTreeSet;
@@ -85,7 +86,16 @@ pub fn stored_bytes(view: &dyn View, parts: &[Part]) -> Result<u64, Fault> {
         contents.extend(files::held(view, &holder)?);
     }
     let sizes = data::with_sizes(view, contents)?.into_iter();
-    Ok(sizes.map(|(_, size)| size).sum())
+    let mut bytes = sizes.map(|(_, size)| size).sum();
+    for part in parts {
+        if let Part::Addon(row, _) = part
+            && let Some(bucket) = buckets::of_addon(view, row)?
+        {
+            let usage = buckets::usage(view, &bucket)?;
+            bytes += usage.stored_bytes() + usage.history_bytes;
+        }
+    }
+    Ok(bytes)
 }
 
 /// The directories that only this entry keeps. An app of the same name may have taken others into use.

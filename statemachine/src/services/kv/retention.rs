@@ -19,13 +19,23 @@ pub const RESTORED_BYTES_MAX: usize = 4 << 20;
 pub(super) const SHORT: Table<(), Vec<Key>> = Table::new(keys::KV_SHORT_RETENTION, "kv short retention");
 
 /// The tables that no event in the event log describes.
-const UNLOGGED_TABLES: [u8; 5] = [
+const UNLOGGED_TABLES: [u8; 13] = [
     keys::KV_LEASES,
     keys::KV_LEASE_KEYS,
     keys::KV_TIMELINE,
     keys::KV_CHANGES,
     keys::KV_DELETIONS,
+    keys::BUCKET_USAGE,
+    keys::BUCKET_KEYS,
+    keys::BUCKET_VERSIONS,
+    keys::BUCKET_TIMELINE,
+    keys::BUCKET_UPLOADS,
+    keys::BUCKET_PARTS,
+    keys::FILE_ARRIVALS,
+    keys::FILES_ARRIVED,
 ];
+/// The tables that the objects of buckets change too, without events.
+const CONTENT_TABLES: [u8; 3] = [keys::FILE_CONTENT, keys::FILES_TOTAL, keys::BUCKET_OBJECTS];
 
 /// The prefixes with a short retention. None starts with another.
 pub fn short_prefixes(view: &dyn View) -> Result<Vec<Key>, Fault> {
@@ -66,6 +76,7 @@ pub struct Logged<'a> {
     view: &'a dyn View,
     /// The prefixes of the hidden database keys.
     hidden: Vec<Vec<u8>>,
+    has_unlogged_content: bool,
 }
 
 impl<'a> Logged<'a> {
@@ -76,12 +87,19 @@ impl<'a> Logged<'a> {
             encode_bytes_prefix(&prefix.0, &mut rows);
             hidden.push(rows);
         }
-        Ok(Logged { view, hidden })
+        Ok(Logged {
+            view,
+            hidden,
+            has_unlogged_content: crate::files::unlogged::count(view)? > 0,
+        })
     }
 
     /// Whether the row at this database key is in the logged part.
     pub fn has(&self, key: &[u8]) -> bool {
-        self.shows(key) && key.first() != Some(&keys::OBJECT_DATA)
+        let is_inexact = |table: &u8| {
+            *table == keys::OBJECT_DATA || (self.has_unlogged_content && CONTENT_TABLES.contains(table))
+        };
+        self.shows(key) && !key.first().is_some_and(is_inexact)
     }
 
     /// A reconstructed state may lack rows of ZODB data, but those that it has are correct.

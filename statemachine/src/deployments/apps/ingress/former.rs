@@ -53,7 +53,10 @@ impl FormerHosts {
             }
         }
         // A host that returns with the rules that it had changes nothing for the others.
-        let is_back = |host: &str| self.get(host).is_some_and(|had| *had == access_of(&after.ingress, host));
+        let is_back = |host: &str| {
+            self.get(host)
+                .is_some_and(|had| *had == access_of(&after.ingress, host))
+        };
         let remaining = |spec: &Spec| {
             let mut rules = access_rules(&spec.ingress);
             rules.retain(|route, _| !removed.contains(route.host.as_str()) && !is_back(&route.host));

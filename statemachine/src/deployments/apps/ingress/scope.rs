@@ -93,7 +93,8 @@ fn unset_option(
 ) -> Option<(&'static str, &'static str)> {
     let covers = |route: &Route| {
         let rest = path.strip_prefix(route.path.trim_end_matches('/'));
-        (route.host.is_empty() || route.host == host) && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
+        (route.host.is_empty() || route.host == host)
+            && rest.is_some_and(|it| it.is_empty() || it.starts_with('/'))
     };
     let mut rules = rules.iter().filter(|(route, _)| covers(route));
     if rule.limits_addresses() && !rules.clone().any(|(_, it)| it.allow_from.is_some()) {
@@ -119,16 +120,24 @@ pub(in crate::deployments::apps) fn check_lost_hosts(
     let serving = serving.map_or(Ok(None), |number| releases::get(view, name, number))?;
     // Undoing a change that never went live opens nothing.
     let served = serving.map(|it| it.spec.routes).unwrap_or_default();
-    let is_lost = |host| has_host(&served, host) && has_host(&stored.routes, host) && !has_host(&spec.routes, host);
+    let is_lost =
+        |host| has_host(&served, host) && has_host(&stored.routes, host) && !has_host(&spec.routes, host);
     let entrances = Vec::from_iter(spec.routes.iter().filter(|it| !spec.redirects(it)));
     let added = Vec::from_iter(entrances.iter().filter(|it| !stored.has_host(&it.host)));
-    let has_rule = |host: &str| spec.ingress.iter().any(|(route, it)| route.host == host && it.declares_access());
+    let has_rule = |host: &str| {
+        spec.ingress
+            .iter()
+            .any(|(route, it)| route.host == host && it.declares_access())
+    };
     for (route, rule) in stored.ingress.iter().filter(|(route, _)| is_lost(&route.host)) {
         let unset = |rules: &IngressRules| unset_option(rules, "", &route.path, rule);
         let Some((option, open)) = unset(&spec.ingress) else {
             continue;
         };
-        let exposed = if let Some(new) = added.first().filter(|_| !added.iter().any(|it| has_rule(&it.host))) {
+        let exposed = if let Some(new) = added
+            .first()
+            .filter(|_| !added.iter().any(|it| has_rule(&it.host)))
+        {
             let reason = format!(
                 "the new host `{}` would replace this one without its restriction; set `{option}` for the new host ({open} opens it)",
                 new.host
