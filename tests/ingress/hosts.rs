@@ -119,3 +119,23 @@ fn an_environment_keeps_its_restriction() {
     let refused = refusal(&cluster, "app set shop --route www.test- --route new.test");
     assert!(refused.contains("move the rule to the new host"), "{refused}");
 }
+
+#[test]
+fn an_environment_that_is_deployed_before_its_app_keeps_its_restriction() {
+    let cluster = Cluster::start(1);
+    let rules = "ingress: {shop.test: {allow_from: [127.0.1.0/24]}}";
+    let file = manifest(&cluster, "shop", &[RUN, "environments: {test: {}}", rules]);
+    told(&cluster, &format!("apply -f {file}"));
+    told(
+        &cluster,
+        "app set shop --route www.test --for www.test --allow-from any --no-deploy",
+    );
+    let refused = refusal(
+        &cluster,
+        "app set shop --route shop.test- --unset ingress.shop.test/",
+    );
+    assert!(
+        refused.contains("protects the environments and previews"),
+        "{refused}"
+    );
+}

@@ -43,7 +43,8 @@ pub(in crate::deployments::apps) fn check(
                          `onward app set {name}{flags}`"
                     ),
                     None => {
-                        "the app would have no route with this host; in the same change, move the rule to the new host or remove it"
+                        "the app would have no route with this host; in the same change, move the rule to the new host, or \
+                         remove it if the rules for all hosts should apply there"
                             .to_owned()
                     }
                 };
@@ -118,8 +119,13 @@ pub(in crate::deployments::apps) fn check_lost_hosts(
     }
     let serving = instances::serving(view, name)?.and_then(|it| it.release);
     let serving = serving.map_or(Ok(None), |number| releases::get(view, name, number))?;
-    // Undoing a change that never went live opens nothing.
-    let served = serving.map(|it| it.spec.routes).unwrap_or_default();
+    let has_children = !query::children(view, name)?.is_empty();
+    // Undoing a change that never went live opens nothing, but environments and previews can be live before their app is.
+    let served = match serving {
+        Some(release) => release.spec.routes,
+        None if has_children => stored.routes.clone(),
+        None => Vec::new(),
+    };
     let is_lost =
         |host| has_host(&served, host) && has_host(&stored.routes, host) && !has_host(&spec.routes, host);
     let entrances = Vec::from_iter(spec.routes.iter().filter(|it| !spec.redirects(it)));
@@ -145,13 +151,14 @@ pub(in crate::deployments::apps) fn check_lost_hosts(
             return refuse(route, &reason);
         } else if entrances.is_empty() {
             "the default hostname"
-        } else if unset(&spec.inherited_ingress(&[])).is_some() && !query::children(view, name)?.is_empty() {
+        } else if unset(&spec.inherited_ingress(&[])).is_some() && has_children {
             "the environments and previews"
         } else {
             continue;
         };
         let reason = format!(
-            "it also protects {exposed}, which removing the host would open; set `{option}` for all hosts ({open} opens them)"
+            "it also protects {exposed}, which removing the host would open; set `{option}` for all hosts, and to {open} for \
+             each host that should be public"
         );
         return refuse(route, &reason);
     }
