@@ -90,7 +90,11 @@ impl Source {
         }
     }
 
+    /// A bucket has no backups of its own: it is part of the cluster's.
     fn of_addon(addon: &Addon) -> Option<Source> {
+        if addon.bucket.is_some() {
+            return None;
+        }
         Some(Source {
             app: addon.app.clone(),
             addon: Some(addon.addon.clone()),

@@ -54,6 +54,7 @@ class Bucket(unittest.TestCase):
             s3.delete_object(Bucket=BUCKET, Key=key)
             self.refuses("NoSuchKey", get, key)
             self.assertEqual(get("copy"), b"0123456789")
+        self.refuses("InvalidArgument", put, "control\x01")
         put("empty", b"")
         self.assertEqual(get("empty"), b"")
         self.refuses("InvalidRange", get, "copy", Range="bytes=10-")

@@ -1,6 +1,6 @@
 //! Buckets.
 
-use super::postgres::sql;
+use super::postgres::{service_app, sql};
 use super::recovery::{create_shop, now, orders};
 use crate::running::{RUN, Source, declare, json, told};
 use crate::support::{Cluster, eventually, moto};
@@ -55,6 +55,19 @@ fn an_app_on_an_agent_uses_its_bucket_with_boto3() {
     told(&cluster, "addon rotate-password shop s3 --yes");
     let key = told(&cluster, "exec shop -- printenv AWS_SECRET_ACCESS_KEY");
     assert!(keys().contains(key.trim()) && !former.contains(key.trim()));
+
+    let bucket = service_app(&cluster, "shop");
+    let page = format!("http://{}/{bucket}/media/page.html", cluster.nodes[0].ingress);
+    let status = || {
+        let request = cluster
+            .http
+            .get(&page)
+            .header("Host", format!("{bucket}.apps.onward.internal"));
+        request.send().expect("a response").status()
+    };
+    assert_eq!(status(), 200);
+    told(&cluster, "app delete shop --yes");
+    assert_eq!(status(), 403);
 }
 
 #[test]

@@ -182,6 +182,7 @@ fn cluster_with_every_feature(dir: &Path) -> Cluster {
     cluster.ok(&words("addon add shop postgres"));
     cluster.ok(&words("addon backup shop postgres"));
     cluster.ok(&words("addon verify shop postgres"));
+    cluster.ok(&words("addon add shop s3"));
     cluster
 }
 

@@ -3,7 +3,10 @@
 use crate::bucket::Bucket;
 use crate::errors;
 use http::{HeaderMap, Uri};
+use onward_statemachine::deployments::addons;
+use onward_statemachine::deployments::apps::{self, App, Name};
 use onward_statemachine::deployments::buckets::Settings;
+use onward_statemachine::{Fault, View};
 use s3s::access::{S3Access, S3AccessContext};
 use s3s::auth::{S3Auth, SecretKey};
 use s3s::dto::PutObjectInput;
@@ -44,12 +47,25 @@ pub(crate) fn options(uri: &Uri, headers: &HeaderMap) -> BTreeMap<String, String
 
 impl Bucket {
     fn is_public(&self, key: &str) -> bool {
-        let settings = self
-            .server
-            .context
-            .reader
-            .read(|view| Settings::read(view, &self.name));
-        settings.is_some_and(|it| it.is_public(key))
+        self.server.context.reader.read(|view| {
+            let settings = Settings::read(view, &self.name)?;
+            // An add-on outlives its app, but whoever deletes an app expects its files to go offline.
+            Ok(settings.is_some_and(|it| it.is_public(key)) && !self.apps(view)?.is_empty())
+        })
+    }
+
+    /// The apps that have the bucket's key.
+    pub(crate) fn apps(&self, view: &dyn View) -> Result<Vec<(Name, App)>, Fault> {
+        let Some(addon) = addons::served_by(view, &self.name)? else {
+            return Ok(Vec::new());
+        };
+        let sharing = addons::shares_of(view, &addon)?.into_iter().map(|(app, _)| app);
+        let mut found = Vec::new();
+        for name in sharing.chain([addon.app]) {
+            let app = apps::get(view, &name)?.filter(|it| !it.deleting);
+            found.extend(app.map(|app| (name, app)));
+        }
+        Ok(found)
     }
 
     pub(crate) fn check_name(&self, name: &str) -> S3Result {

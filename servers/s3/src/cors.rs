@@ -3,7 +3,6 @@
 use crate::bucket::Bucket;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Response, header};
 use onward_statemachine::deployments::buckets::{self, CorsRule};
-use onward_statemachine::deployments::{addons, apps};
 use onward_statemachine::{Fault, View};
 use s3s::dto::CORSRule;
 use s3s::{Body, S3Result, s3_error};
@@ -64,20 +63,14 @@ fn matches(pattern: &str, text: &str) -> bool {
 
 /// Without rules, the pages of the apps that have the bucket's key may send any request.
 fn default_rule(bucket: &Bucket, view: &dyn View, origin: &str) -> Result<Option<CorsRule>, Fault> {
-    let (Some(addon), Some((_, authority))) =
-        (addons::served_by(view, &bucket.name)?, origin.split_once("://"))
-    else {
+    let Some((_, authority)) = origin.split_once("://") else {
         return Ok(None);
     };
     let host = authority.split_once(':').map_or(authority, |(host, _)| host);
     let domain = bucket.server.apps.ingress().1;
-    let sharing = addons::shares_of(view, &addon)?.into_iter().map(|(app, _)| app);
-    for app in sharing.chain([addon.app]) {
-        let routes = apps::get(view, &app)?
-            .map(|it| it.spec.routes)
-            .unwrap_or_default();
-        if routes.iter().any(|it| it.host == host)
-            || domain.as_ref().is_some_and(|it| host == format!("{app}.{it}"))
+    for (name, app) in bucket.apps(view)? {
+        if app.spec.routes.iter().any(|it| it.host == host)
+            || domain.as_ref().is_some_and(|it| host == format!("{name}.{it}"))
         {
             return Ok(Some(CorsRule {
                 id: None,

@@ -44,7 +44,7 @@ pub(crate) fn refused(refusal: &Refusal) -> S3Error {
         Refusal::NoUpload => S3ErrorCode::NoSuchUpload,
         Refusal::QuotaExceeded { .. } => return custom("QuotaExceeded", StatusCode::FORBIDDEN, refusal),
         Refusal::TooLarge { .. }
-        | Refusal::EmptyKey
+        | Refusal::InvalidKey
         | Refusal::InvalidHeader { .. }
         | Refusal::TooManyUploads
         | Refusal::NotRecoverable

@@ -29,8 +29,8 @@ codes!(buckets::Refusal {
     Restoring => 409 "bucket_restoring",
     /// A key, a list of keys or a CORS configuration is too large.
     TooLarge => 400 "bucket_too_large",
-    /// The key of an object is empty.
-    EmptyKey => 400 "bucket_empty_key",
+    /// The key of an object is empty or has a control character.
+    InvalidKey => 400 "bucket_invalid_key",
     /// The headers of an object are too large.
     MetadataTooLarge => 400 "bucket_metadata_too_large",
     /// A header of an object is invalid.

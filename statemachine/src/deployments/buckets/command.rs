@@ -146,8 +146,8 @@ pub enum Refusal {
     Restoring { bucket: Name },
     #[error("{what} too large (maximum {max})")]
     TooLarge { what: String, max: u64 },
-    #[error("the key of an object must not be empty")]
-    EmptyKey,
+    #[error("invalid key: it must not be empty, or have control characters other than tabs and line breaks")]
+    InvalidKey,
     #[error("metadata too large (maximum {HEADER_BYTES_MAX} bytes)")]
     MetadataTooLarge,
     #[error("invalid header `{name}`: its name must be a token, and its value one line")]
@@ -214,8 +214,10 @@ fn check_writable(view: &dyn View, bucket: &Name) -> Result<(), Stop<Refusal>> {
 }
 
 fn check_names(key: &str, headers: &Headers) -> Result<(), Stop<Refusal>> {
-    if key.is_empty() {
-        return refuse(Refusal::EmptyKey);
+    // XML 1.0 cannot represent these, so one such key would break the listings of most clients.
+    let is_unlistable = |it| matches!(it, '\0'..='\x1f' | '\u{fffe}' | '\u{ffff}') && !"\t\n\r".contains(it);
+    if key.is_empty() || key.contains(is_unlistable) {
+        return refuse(Refusal::InvalidKey);
     }
     check_size("key", key.len(), KEY_BYTES_MAX)?;
     let bytes = headers.iter().map(|(name, value)| name.len() + value.len());

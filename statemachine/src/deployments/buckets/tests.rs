@@ -160,7 +160,7 @@ proptest! {
 
     #[test]
     fn pages_of_a_listing_have_every_key_or_its_group_once(
-        keys in prop::collection::btree_set("[ab/\u{0}é]{1,5}", 0..30),
+        keys in prop::collection::btree_set("[ab/\té]{1,5}", 0..30),
         prefix in "[ab/]{0,2}",
         delimiter in prop::option::of("[a/]{1,2}"),
         limit in 1..5usize,

@@ -42,6 +42,15 @@ pub(super) async fn keys(session: &mut Session<'_>, target: Target) -> Result {
         )));
     }
     let key = session.client.bucket_key(&target.app).await?;
+    let endpoint = key.value.variables.get("AWS_ENDPOINT_URL");
+    if let Some(url) = endpoint.and_then(|it| url::Url::parse(it).ok())
+        && let Some(host) = url.host_str()
+        && tokio::net::lookup_host((host, 0)).await.is_err()
+    {
+        session.output.message(&format!(
+            "warning: {host} does not resolve on this machine; point it to the ingress in DNS or in /etc/hosts"
+        ));
+    }
     session.output.show_secret(&key, |key| {
         let lines = key.value.variables.iter();
         Vec::from_iter(lines.map(|(name, value)| printable(&format!("{name}={value}")))).join("\n")
