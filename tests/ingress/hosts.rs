@@ -1,6 +1,7 @@
 //! Removing and renaming hosts that have restrictions.
 
 use super::{STRANGER, becomes, responds, shop};
+use crate::pushes::Clone;
 use crate::running::{RUN, json, manifest, told};
 use crate::support::Cluster;
 
@@ -138,4 +139,21 @@ fn an_environment_that_is_deployed_before_its_app_keeps_its_restriction() {
         refused.contains("protects the environments and previews"),
         "{refused}"
     );
+}
+
+#[test]
+fn a_rejected_first_push_leaves_its_restrictions_for_previews() {
+    let (cluster, clone) = (Cluster::start(1), Clone::new());
+    let spec = "{build: test -f ok, routes: [{host: admin.test}], ingress: {admin.test: {allow_from: [127.0.1.0/24]}}}";
+    clone.write("onward.yaml", &format!("kind: app\nname: shop\nspec: {spec}\n"));
+    clone.commit("broken");
+    let push = format!("push {}/git/shop", cluster.nodes[0].http);
+    let (is_accepted, output) = clone.try_git(&format!("{push} main"));
+    assert!(!is_accepted && output.contains("build command"), "{output}");
+    clone.write("ok", "");
+    clone.commit("fixed");
+    clone.git(&format!("{push} main:fix"));
+    let preview = "shop-fix.apps.onward.internal/";
+    becomes(&cluster, preview, &["--interface", "127.0.1.5"], &["200 OK"]);
+    responds(&cluster, preview, &OUTSIDE, &["403 Forbidden"]);
 }

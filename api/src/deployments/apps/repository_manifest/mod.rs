@@ -16,7 +16,7 @@ use merge::{Merge, Names};
 use onward_node::SourceFiles;
 use onward_runner_detect::AppJson;
 use onward_servers_git::Applied;
-use onward_statemachine::deployments::apps::{self, Name, SourceId, Spec};
+use onward_statemachine::deployments::apps::{self, AuthMode, Name, SourceId, Spec};
 use onward_statemachine::deployments::{addons, instances};
 use onward_statemachine::{Actor, Command, Fault, Revision, View, access, teams};
 
@@ -121,9 +121,18 @@ pub(crate) async fn apply(
     }
     check_author(app, name, author, &before, &spec)?;
     let changes = changes::changes(&before, &spec);
+    let is_restricted = spec.is_restricted() || spec.auth.values().any(|it| it.mode == AuthMode::Hard);
     let revision = set(app, actor, name, spec, row.modified).await?;
     messages.push(format!("{name}: applied {MANIFEST}"));
     messages.extend(changes.iter().map(|it| format!("{name}:   {it}")));
+    // Before the first release, a revert would protect nothing, and leave previews without the file's restrictions.
+    let serving = app
+        .dependencies
+        .reader
+        .read(|view| instances::serving(view, name));
+    if is_restricted && serving.is_none_or(|it| it.release.is_none()) {
+        return Ok(());
+    }
     // A declaration without a manifest would keep the new one.
     before.repository_manifest.get_or_insert_with(|| "{}".to_owned());
     applied.undo = Some((before, revision));
