@@ -128,7 +128,7 @@ commands! {
             "addon restore shop postgres --copy 3f9c21d7 --into rescue",
             "addon restore shop postgres --undo",
             "addon restore shop s3 --to 15m",
-            "addon restore shop postgres,s3 --to 14:30",
+            "addon restore shop postgres,s3 --to 15m",
         ])]
         Restore(restore::Restore) => restore::restore,
         /// Move PostgreSQL to another major version
