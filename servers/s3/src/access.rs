@@ -49,7 +49,7 @@ impl Bucket {
     fn is_public(&self, key: &str) -> bool {
         self.server.context.reader.read(|view| {
             let settings = Settings::read(view, &self.name)?;
-            // An add-on outlives its app, but whoever deletes an app expects its files to go offline.
+            // The add-on remains after its app is deleted, but users expect the files to go offline.
             Ok(settings.is_some_and(|it| it.is_public(key)) && !self.apps(view)?.is_empty())
         })
     }

@@ -91,7 +91,7 @@ pub(crate) fn hasher(algorithm: Option<&str>) -> S3Result<ChecksumHasher> {
     Ok(hasher)
 }
 
-/// Only a CRC of the whole can be computed from those of the parts.
+/// Only CRCs can be combined from the parts' checksums into the whole object's.
 fn crc(algorithm: &str) -> Option<CrcAlgorithm> {
     match algorithm {
         "CRC32" => Some(CrcAlgorithm::Crc32IsoHdlc),

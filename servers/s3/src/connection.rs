@@ -56,7 +56,7 @@ pub(crate) async fn serve(server: Arc<Server>, stream: Stream) -> io::Result<()>
 
 fn config() -> S3Config {
     let mut config = S3Config::default();
-    // These are held in memory, and those of a form before its signature is known.
+    // These are buffered in memory. A form's fields are buffered before its signature is checked.
     config.xml_max_body_size = 4 << 20;
     config.aws_chunked_stream_max_chunk_size = 16 << 20;
     config.form_max_field_size = 32 << 10;

@@ -1,4 +1,4 @@
-//! Onward's errors as those of S3. Clients retry after a status of 500 or 503, and after no other.
+//! Maps Onward's errors to S3 errors. Clients retry only after status 500 or 503.
 
 use http::StatusCode;
 use onward_node::{FilesError, ProposeError};

@@ -66,7 +66,7 @@ pub(crate) async fn restore_backup(
     .await
 }
 
-/// The kind may be that of a database together with `s3`, separated by a comma.
+/// The kind can also name a database and the bucket, as in `postgres,s3`.
 pub(super) async fn restore(session: &mut Session<'_>, mut arguments: Restore) -> Result {
     let Restore {
         target,
