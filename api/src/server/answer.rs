@@ -59,6 +59,16 @@ impl<T: Serialize> ReadResult<T> {
     }
 }
 
+impl<T, E> ReadResult<Result<T, E>> {
+    pub(crate) fn transpose(self) -> Result<ReadResult<T>, E> {
+        Ok(ReadResult {
+            value: self.value?,
+            revision: self.revision,
+            age_ms: self.age_ms,
+        })
+    }
+}
+
 impl<T> ReadResult<Option<T>> {
     /// The value, or the problem that there is none.
     pub(crate) fn or_else(self, missing: impl FnOnce() -> Problem) -> Result<ReadResult<T>, Problem> {

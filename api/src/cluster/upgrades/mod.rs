@@ -121,23 +121,11 @@ async fn admit(app: &App, request: Start) -> Result<(Candidate, ReadResult<Check
             Err(Stop::Fault(fault)) => Err(fault),
         }
     });
-    let ReadResult {
-        value,
-        revision,
-        age_ms,
-    } = read.await?;
-    let value = Checked {
+    let checked = read.await?.transpose()?.map(|missing| Checked {
         version: candidate.release.version.clone(),
-        missing: value?.into_iter().map(|file| file.path).collect(),
-    };
-    Ok((
-        candidate,
-        ReadResult {
-            value,
-            revision,
-            age_ms,
-        },
-    ))
+        missing: missing.into_iter().map(|file| file.path).collect(),
+    });
+    Ok((candidate, checked))
 }
 
 async fn check(app: App, Json(request): Json<Start>) -> Answer {

@@ -74,16 +74,7 @@ async fn admit(
             Err(Stop::Fault(fault)) => Err(fault),
         }
     });
-    let ReadResult {
-        value,
-        revision,
-        age_ms,
-    } = found.await?;
-    Ok(ReadResult {
-        value: value?,
-        revision,
-        age_ms,
-    })
+    found.await?.transpose()
 }
 
 pub(super) async fn check(app: App, Path(name): Path<String>, Json(new): Json<NewObject>) -> Answer {
